@@ -40,7 +40,7 @@ from collections import namedtuple
 from contextlib import contextmanager, suppress
 from functools import lru_cache
 from pathlib import Path
-from typing import Callable, Iterator
+from typing import Callable, Container, Iterator
 
 ALPHABET = "ybndrfg8ejkmcpqxot1uwisza345h769"
 PIECE, TAG, ROOT = 4096, 16, 1
@@ -59,7 +59,7 @@ TABLES = {  # number: name, columns, indexed columns
     27: ("repack", "n, op, ino, chunk", "chunk"),
     28: ("repack_source", "n, off, len, chunk, coff", "n, off"),
 }
-Head = namedtuple("Head", "complete snapshot pieces parts packs")
+Head = namedtuple("Head", "format complete snapshot pieces parts packs")
 Inode = namedtuple("Inode", "ino mode nlink uid gid size atime atime_ns mtime mtime_ns")
 INODE_COLUMNS = ", ".join(Inode._fields)
 
@@ -132,6 +132,11 @@ class Reader:
     def items(self, item: Callable[[], object]) -> list:
         return [item() for _ in range(self.uint())]
 
+    def objects(self) -> list[tuple[str, int]]:
+        objects = self.items(lambda: (os.fsdecode(self.blob()), self.uint()))
+        require(all(re.fullmatch("(metadata|parts|lists|packs)(/[0-9a-f]+)+", name) for name, _ in objects))
+        return objects
+
     def column(self) -> int | bytes | None:
         kind = self.uint()
         if kind == 1:
@@ -139,6 +144,14 @@ class Reader:
             return (value >> 1) ^ -(value & 1)
         require(kind <= 3, NEWER)
         return self.blob() if kind else None
+
+
+class Record(Reader):
+    """The contents of a record of a backup."""
+
+    def __init__(self, plain: bytes) -> None:
+        super().__init__(plain[1:])
+        self.format = plain[0]
 
 
 @lru_cache(maxsize=None)
@@ -303,6 +316,7 @@ class Backup:
 
     def __init__(self, folder: Path, keys: Keys) -> None:
         self.keys = keys
+        self.intact: set[str] = set()  # the shared parts that have been read
         self.folder = folder if folder.resolve().name == keys.prefix else folder / keys.prefix
         if not self.folder.is_dir():
             if any(re.fullmatch("[0-9a-f]{16}", name) for name in os.listdir(folder)):
@@ -323,15 +337,44 @@ class Backup:
         paths = (path for path in self.folder.glob(glob) if re.fullmatch(pattern, path.name))
         return sorted(str(path.relative_to(self.folder)) for path in paths)
 
-    def read(self, name: str, offset: int = 0, size: int = 64 << 20) -> bytes:
+    def read(self, name: str, offset: int = 0, size: int = 256 << 20) -> bytes:
         with open(f"{self.folder}/{name}", "rb") as file:
             file.seek(offset)
             return file.read(size)
 
-    def record(self, name: str, data: bytes) -> Reader:
+    def record(self, name: str, data: bytes) -> Record:
         plain = self.keys.open(b"dfs-snap", data, b"dfs backup 1\0" + name.encode())
-        require(plain[:1] in (b"\1", b"\2"), NEWER)
-        return Reader(plain[1:])
+        require(plain[:1] in (b"\1", b"\2", b"\3"), NEWER)
+        return Record(plain)
+
+    def shared(self, name: str) -> Reader:
+        """Read a shared part or a list, or a copy that a later run has written."""
+        try:
+            return self.exactly(name)
+        except Unreadable:
+            for copy in self.names(f"{name[:9]}*{name[-56:-8]}*", "[0-9a-f]{64}"):
+                with suppress(Unreadable):
+                    return self.exactly(copy)
+            raise
+
+    def exactly(self, name: str) -> Reader:
+        with reading(name):
+            data = self.read(name)
+            r = self.record(name, data)
+            digest = hashlib.blake2b(r.data, digest_size=24, key=self.keys.get(data[:8], b"dfs-part"))
+            require(digest.hexdigest() == name[-56:-8])
+            return r
+
+    def resolve(self, item: tuple[str, int]) -> list[tuple[str, int]]:
+        """Return the objects that an item of a head stands for."""
+        return self.shared(item[0]).objects() if item[0].startswith("lists/") else [item]
+
+    def packs(self, head: Head) -> Iterator[str]:
+        for item in head.packs:
+            try:
+                yield from (pack for pack, _ in self.resolve(item))
+            except Unreadable as error:  # Its packs are found when all packs are searched.
+                say(f"Warning: {error}.")
 
     def sets(self) -> list[str]:
         """Return the ids of the sets, oldest first, including any newer ones that have parts but no head."""
@@ -348,7 +391,7 @@ class Backup:
         require(epoch not in self.keys.carried, "cannot be opened with this key: the key was removed, "
                 "or was issued after the last backup, or its record in members/ is lost. Try another key")
         with suppress(OSError):  # Two nonces only begin alike if they contain the id of an epoch.
-            require(not any(epoch) or epoch != self.read(f"metadata/{set_id}00000", 4, 8),
+            require(not any(epoch) or epoch not in self.read(f"metadata/{set_id}00000", 0, 12),
                     "needs an object in members/ that is missing or damaged")
 
     def head(self, set_id: str) -> Head:
@@ -359,13 +402,34 @@ class Backup:
             self.check_epoch(set_id, data[:8])
             r = self.record(name, data)
             complete, snapshot = any(r.take(32)), Reader(r.blob())
-            parts, packs = (r.items(lambda: (os.fsdecode(r.blob()), r.uint())) for _ in range(2))
-            require(all(re.fullmatch("(metadata|packs)(/[0-9a-f]+)+", item) for item, _ in parts + packs))
+            parts, packs = r.objects(), r.objects()
             require(snapshot.take(1) == b"\1", NEWER)
             _drive, _signer, snapshot_id, _ = snapshot.take(32), snapshot.blob(), snapshot.take(16), snapshot.uint()
-            return Head(complete, snapshot_id, snapshot.uint(), parts, [pack for pack, _ in packs])
+            return Head(r.format, complete, snapshot_id, snapshot.uint(), parts, packs)
 
-    def pieces(self, head: Head) -> Iterator[bytes]:
+    def verify(self, head: Head) -> None:
+        """Authenticate the metadata of a set, without reading a shared part twice."""
+        for _ in self.pieces(head, skipped=self.intact):
+            pass
+
+    def pieces(self, head: Head, skipped: Container[str] = ()) -> Iterator[bytes]:
+        """Yield the rows of a set in the form of a snapshot's pieces: a table, a flag, and rows."""
+        if head.format < 3:
+            yield from self.unshared_pieces(head)
+            return
+        parts = [name for item in head.parts for name, _ in self.resolve(item)]
+        require(len(parts) == head.pieces, "its metadata has the wrong number of parts")
+        for name in (name for name in parts if name not in skipped):
+            if name.startswith("parts/"):
+                r = self.shared(name)
+                self.intact.add(name)
+            else:
+                with reading(name):
+                    r = self.record(name, self.read(name))
+            while r.at < len(r.data):
+                yield r.take(1) + b"\0" + r.blob()
+
+    def unshared_pieces(self, head: Head) -> Iterator[bytes]:
         number = 0
         for name, size in head.parts:
             with reading(name):
@@ -439,7 +503,8 @@ class Chunks:
         self.unlisted: dict[str, str] = {}  # packs whose list cannot be read, and why
         tree.query("CREATE TABLE place (id, size, pack, off)")  # The id is null if the pack's list is damaged.
         tree.query("CREATE INDEX place_index ON place (id, size)")
-        for pack in tree.head.packs:
+        self.packs = list(backup.packs(tree.head))
+        for pack in self.packs:
             self.read_list(pack)
         problems = list(self.unlisted.values())
         for problem in problems:
@@ -463,7 +528,7 @@ class Chunks:
     def search_all_packs(self) -> None:
         """Add the packs of other sets, and follow the lengths in packs whose list is damaged."""
         self.searched, query = True, self.tree.query
-        for pack in sorted(set(self.backup.names("packs/*/*", "[0-9a-f]{24}")) - set(self.tree.head.packs)):
+        for pack in sorted(set(self.backup.names("packs/*/*", "[0-9a-f]{24}")) - set(self.packs)):
             self.read_list(pack)
         for pack in self.unlisted:
             with suppress(OSError, Unreadable):
@@ -704,7 +769,7 @@ def list_sets(backup: Backup) -> int:
     for set_id in backup.sets():
         try:
             head = backup.head(set_id)
-            all(backup.pieces(head))  # authenticates the parts
+            backup.verify(head)
             note = "" if head.complete else "  incomplete"
         except Unreadable as error:
             note = f"  unreadable: {error}"
@@ -715,7 +780,8 @@ def list_sets(backup: Backup) -> int:
 def suggest_set(backup: Backup, unreadable: str) -> str:
     for set_id in reversed(backup.sets()):
         with suppress(Unreadable):
-            if set_id != unreadable and all(backup.pieces(head := backup.head(set_id))):
+            if set_id != unreadable:
+                backup.verify(head := backup.head(set_id))
                 kind = "set" if head.complete else "incomplete set"
                 return f"To restore the {kind} of {set_time(set_id)} instead, add --set {set_id}"
     return "No other set can be read."

@@ -28,6 +28,7 @@ import { IncompleteBackup } from './incomplete.js'
 import { keepText } from './keep.js'
 import { Ledger } from './ledger.js'
 import { setLostDevicesAside, type LostDevicesHost } from './lost-devices.js'
+import { PartReader } from './part-reader.js'
 import { placeOf, type Place } from './place.js'
 import { checkedOptions, isCheckDue, isDue, isIncompleteSetDue, isOverdue, type BackupPlan } from './plan.js'
 import { checkFolder, prepareTarget } from './prepare.js'
@@ -186,9 +187,9 @@ export class Backups {
         )
       const inventory = await target.list()
       noteAdded(plan, await readCatalog(target, inventory, { driveId: this.#host.keys.driveId }))
-      // A run verifies reported packs by itself.
+      // A run verifies reported packs and shared parts by itself.
       const reported = new Set(ownReports(this.#host.db))
-      const others = [...inventory.parts, ...inventory.members, ...inventory.sets.map(({ head }) => head)]
+      const others = [...inventory.ownParts, ...inventory.members, ...inventory.sets.map(({ head }) => head)]
       const damaged = new Set([...plan.damaged, ...others.map(({ name }) => name).filter((one) => reported.has(one))])
       this.#plans.set(name, { ...plan, keep, damaged: [...damaged] })
       await this.#save()
@@ -305,8 +306,8 @@ export class Backups {
         return this.#save()
       }
       const damaged = new Set(plan.damaged)
-      const onDamaged = (packs: string[]): void => {
-        for (const pack of packs) damaged.add(pack)
+      const onDamaged = (objects: string[]): void => {
+        for (const object of objects) damaged.add(object)
         plan.damaged = [...damaged]
       }
       const options = {
@@ -383,9 +384,11 @@ export class Backups {
     return this.#job(name, { signal, transfer: `check the backup ${name}` }, async (job) => {
       const plan = this.#planOf(name)
       const { damaged, lastPack } = await this.#visit(plan, job, async (target, ledger) => {
-        const newest = (await ledger.read(await listBackup(target))).sets.at(-1)
+        const inventory = await listBackup(target)
+        const newest = (await ledger.read(inventory)).sets.at(-1)
         if (!newest) throw fail('EIO', `${target.shown} has no sets`)
-        return tasks.track('backups', () => spotCheck(target, keys, newest, plan.checked?.lastPack ?? ''))
+        const reader = new PartReader(target, inventory)
+        return tasks.track('backups', () => spotCheck(reader, keys, newest, plan.checked?.lastPack ?? ''))
       })
       plan.checked = { atMs: Math.floor(clock.nowMs()), lastPack }
       if (damaged.length > 0) {

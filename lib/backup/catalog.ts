@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto'
 import type { BackupSet } from '../api/backups.js'
 import { headName, listedSet, type Inventory, type ListedSet } from './layout.js'
+import { allOf, PartReader } from './part-reader.js'
 import { prefetch } from './prefetch.js'
 import { isIncomplete, readSetHead } from './set.js'
 import type { Target } from './target.js'
@@ -43,13 +44,16 @@ export async function readCatalog(target: Target, inventory: Inventory, options:
   const known = new Map(
     remembered.map(({ bytes, ...set }) => [set.id, { ...listedSet({ name: headName(set.id), bytes }), ...set }]),
   )
+  const reader = new PartReader(target, inventory)
   const authenticate = async (set: ListedSet): Promise<ListedSet | undefined> => {
     if (!rereads && known.has(set.id) && inventory.has(set.head)) return set
     // A listing may not show a set that has just been written.
     const head = await readSetHead(target, set, driveId)
     if (!head) return undefined
-    const objects = rereads ? [...head.parts, ...head.packs] : []
-    const names = objects.filter((object) => !inventory.has(object) || damaged.has(object.name)).map(({ name }) => name)
+    const objects = rereads ? allOf(await reader.objectsOf(head)) : []
+    const names = objects
+      .filter((object) => !inventory.has(object) || damaged.has(object.name) || reader.damaged.has(object.name))
+      .map(({ name }) => name)
     return { ...set, ...(isIncomplete(head) && { isIncomplete: true }), ...(names.length > 0 && { damaged: names }) }
   }
   const catalog: Catalog = { sets: [], unreadable: [], missing: [] }

@@ -12,13 +12,15 @@ import { Database } from '../store/index/database.js'
 import { treeSealer } from '../tree/sealer.js'
 import { inOrder, publicSet } from './catalog.js'
 import { PARALLEL_LISTS } from './content.js'
-import type { Inventory, ListedSet } from './layout.js'
+import { isSharedName, type Inventory, type ListedSet } from './layout.js'
 import type { Ledger } from './ledger.js'
+import { readMetadata } from './metadata.js'
 import { filesIn, MAX_NAMED_FILES } from './missing-files.js'
 import { neededChunks } from './needed-chunks.js'
 import { examinePack, readList } from './pack.js'
+import { allOf, PartReader, type SetObjects } from './part-reader.js'
 import { prefetch } from './prefetch.js'
-import { readMetadata, readSetHead, type VerifiedSet } from './set.js'
+import { readSetHead, type VerifiedSet } from './set.js'
 import type { Target } from './target.js'
 import { listBackup } from './writer.js'
 import { recordsIn } from './members.js'
@@ -54,6 +56,9 @@ export class BackupChecker {
   readonly #intact = new Map<string, Buffer>()
   /** The sets that have turned out to lack no chunk. */
   readonly #whole = new Set<ListedSet>()
+  /** The damaged parts and lists that sets share, and the last set that uses each. */
+  readonly #damagedShared = new Map<string, { object: StoredObject; newest: ListedSet }>()
+  #reader!: PartReader
 
   constructor(options: CheckOptions) {
     this.#options = options
@@ -63,6 +68,7 @@ export class BackupChecker {
   async check(): Promise<BackupCheck> {
     const { target, ledger, data, suspects } = this.#options
     const inventory = await listBackup(target)
+    this.#reader = new PartReader(target, inventory)
     const catalog = await ledger.read(inventory)
     for (const set of catalog.sets) await this.#checkSet(inventory, set)
     for (const { head } of catalog.missing) this.#noteDamage(head.name, 'missing')
@@ -84,7 +90,10 @@ export class BackupChecker {
       for (const path of await this.#missingFiles(set)) paths.add(path)
     }
 
-    const repaired = paths.size === 0 ? await this.#takeRepaired(catalog.sets, damaged) : []
+    const repaired = [
+      ...(paths.size === 0 ? await this.#takeRepaired(catalog.sets, damaged) : []),
+      ...(await this.#takeReplaced(catalog.sets.at(-1))),
+    ]
 
     const sets: BackupCheck['sets'] = []
     for (const set of inOrder([...catalog.sets, ...catalog.missing, ...unreadable]))
@@ -109,6 +118,15 @@ export class BackupChecker {
     return damaged.map(({ name }) => name).filter((name) => this.#problems.delete(name))
   }
 
+  /** A damaged part or list is no problem once the newest set does without it, and it has an intact copy. */
+  async #takeReplaced(newestSet: ListedSet | undefined): Promise<string[]> {
+    const replaced: string[] = []
+    for (const [name, { object, newest }] of this.#damagedShared) {
+      if (newest !== newestSet && (await this.#reader.isReadable(object))) replaced.push(name)
+    }
+    return replaced.filter((name) => this.#problems.delete(name))
+  }
+
   /** Heads are read again when they are needed, because all of them together may not fit in memory. */
   #headOf(set: ListedSet): Promise<VerifiedSet | undefined> {
     return readSetHead(this.#options.target, set, this.#options.keys.driveId)
@@ -117,7 +135,8 @@ export class BackupChecker {
   async #isDamaged(set: ListedSet): Promise<boolean> {
     if (this.#problems.size === 0) return false
     const head = await this.#headOf(set)
-    return !head || [set.head, ...head.parts, ...head.packs].some(({ name }) => this.#problems.has(name))
+    if (!head) return true
+    return [set.head, ...allOf(await this.#reader.objectsOf(head))].some(({ name }) => this.#problems.has(name))
   }
 
   #noteDamage(name: string, problem = 'damaged'): void {
@@ -125,19 +144,30 @@ export class BackupChecker {
   }
 
   async #checkSet(inventory: Inventory, set: ListedSet): Promise<void> {
-    const { target, keys, data, suspects } = this.#options
+    const { keys, data, suspects } = this.#options
     const head = await this.#headOf(set)
     if (!head) return this.#noteDamage(set.head.name)
-    for (const { name, bytes } of [...head.parts, ...head.packs]) {
+    const objects = await this.#reader.objectsOf(head)
+    for (const { name, bytes } of allOf(objects)) {
       const listedBytes = inventory.bytesOf(name)
       if (listedBytes !== bytes) this.#noteDamage(name, listedBytes === undefined ? 'missing' : 'wrong size')
     }
-    for (const pack of head.packs) {
+    for (const pack of objects.packs) {
       this.#packs.set(pack.name, { ...pack, oldest: this.#packs.get(pack.name)?.oldest ?? set, newest: set })
     }
-    if (!data && !head.parts.some(({ name }) => suspects.has(name))) return
-    const damaged = await readMetadata(target, head, { keys, onPart: () => this.#tell('metadata') })
-    if (damaged) this.#noteDamage(damaged.name)
+    if (data || objects.parts.some(({ name }) => suspects.has(name)))
+      await readMetadata(this.#reader, head, { keys, onPart: () => this.#tell('metadata') })
+    this.#noteDamagedMetadata(set, objects)
+  }
+
+  #noteDamagedMetadata(set: ListedSet, { lists, parts }: SetObjects): void {
+    for (const object of [...lists, ...parts]) {
+      const { name } = object
+      if (this.#reader.damaged.has(name)) this.#noteDamage(name)
+      if (!isSharedName(name) || !this.#problems.has(name)) continue
+      const known = this.#damagedShared.get(name)
+      if (!known || known.newest.id < set.id) this.#damagedShared.set(name, { object, newest: set })
+    }
   }
 
   #tell(what: string): void {
@@ -188,20 +218,19 @@ export class BackupChecker {
       db.sql.pragma('cache_size = -8192')
       const chunks = new ChunkTable(db)
       chunks.indexIds()
-      const damaged = await readMetadata(target, head, { keys, into: db, onPart: () => this.#tell('the files') })
-      if (damaged) {
-        this.#noteDamage(damaged.name)
-        return []
-      }
+      const objects = await this.#reader.objectsOf(head)
+      const isRead = await readMetadata(this.#reader, head, { keys, into: db, onPart: () => this.#tell('the files') })
+      this.#noteDamagedMetadata(set, objects)
+      if (!isRead || !objects.hasAllPacks) return []
       if (keys.canRead && (await foldersWithBadNames(db, treeSealer(keys))).length > 0) {
         this.#noteDamage(set.head.name, 'has damaged file names')
         return []
       }
       const { required } = await neededChunks(db.sql, target.signal)
       const pause = slicer()
-      const isExplained = head.packs.some(({ name }) => this.#problems.has(name))
+      const isExplained = objects.packs.some(({ name }) => this.#problems.has(name))
       // A restore looks for a damaged chunk in the other packs too.
-      const packs = isExplained ? [...this.#packs.values()] : head.packs
+      const packs = isExplained ? [...this.#packs.values()] : objects.packs
       for await (const [, ids] of prefetch(packs, PARALLEL_LISTS, (pack) => this.#idsIn(pack))) {
         for (const id of ids) {
           required.delete(chunks.findById(id))

@@ -5,10 +5,13 @@ import type { StoredObject } from '../store/backends/backend.js'
 
 export const DAY_MS = 86_400_000
 
+export const DIGEST_BYTES = 24
+
 const NUMBER_DIGITS = 8
 const TIME_DIGITS = 14
 
 const digits = (value: number, count: number): string => String(Math.max(0, Math.floor(value))).padStart(count, '0')
+const lastOf = (name: string): string => name.slice(name.lastIndexOf('/') + 1)
 const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex')
 
 /** Sets are ordered by `number`, because the clock may have been wrong. */
@@ -26,10 +29,11 @@ export function newSetId(number: number, timeMs: number): string {
 }
 
 export const headName = (setId: string): string => `sets/${setId}`
-export const partName = (setId: string, part: number): string => `metadata/${setId}${digits(part, 5)}`
+/** Every set has this part. Those of formats 1 and 2 may have more, with higher numbers. */
+export const ownPartName = (setId: string): string => `metadata/${setId}00000`
 export const newUnusedName = (timeMs: number): string => `unused/${digits(timeMs, TIME_DIGITS)}${randomHex(4)}`
 export const newMembersName = (digest: Buffer): string => `members/${digest.toString('hex')}${randomHex(4)}`
-export const damageNoteName = (pack: string): string => `damaged/${pack.slice(pack.lastIndexOf('/') + 1)}`
+export const damageNoteName = (name: string): string => `damaged/${lastOf(name)}`
 export const unusedSinceMs = (name: string): number => Number(name.slice(7, 7 + TIME_DIGITS))
 
 /** Packs are spread over 256 folders, because FAT file systems limit the size of a folder. */
@@ -39,9 +43,28 @@ export function newPackName(setNumber: number): string {
 
 export const isPackName = (name: string): boolean => name.startsWith('packs/')
 
-/** The number of the set for which a pack or a metadata part was written. */
+export type SharedKind = 'parts' | 'lists'
+
+/** The random digits let a run replace a damaged object without overwriting it. */
+export function newSharedName(kind: SharedKind, setNumber: number, digest: string): string {
+  return `${kind}/${digest.slice(0, 2)}/${digits(setNumber, NUMBER_DIGITS)}${digest}${randomHex(4)}`
+}
+
+export const isListName = (name: string): boolean => name.startsWith('lists/')
+export const isSharedName = (name: string): boolean => name.startsWith('parts/') || isListName(name)
+
+/** The digest of the contents of a shared part or a list. */
+export function digestIn(name: string): string {
+  return lastOf(name).slice(NUMBER_DIGITS, NUMBER_DIGITS + 2 * DIGEST_BYTES)
+}
+
+/** The number of the set for which a pack, a part or a list was written. */
 export function writtenFor(name: string): number {
-  return Number(name.slice(name.lastIndexOf('/') + 1).slice(0, NUMBER_DIGITS))
+  return Number(lastOf(name).slice(0, NUMBER_DIGITS))
+}
+
+export function newestFirst(objects: readonly StoredObject[]): StoredObject[] {
+  return objects.toSorted((a, b) => writtenFor(b.name) - writtenFor(a.name) || (a.name < b.name ? -1 : 1))
 }
 
 export function listedSet(head: StoredObject): ListedSet {
@@ -56,7 +79,10 @@ export class Inventory {
   readonly sets: ListedSet[]
   /** Newest first. */
   readonly packs: StoredObject[]
-  readonly parts: StoredObject[]
+  /** The parts that belong to one set. */
+  readonly ownParts: StoredObject[]
+  /** The parts and the lists that several sets can use. Newest first. */
+  readonly shared: StoredObject[]
   readonly unusedLists: StoredObject[]
   readonly members: StoredObject[]
   readonly damageNotes: StoredObject[]
@@ -64,18 +90,19 @@ export class Inventory {
   readonly writer: StoredObject | undefined
   readonly totalBytes: number
   readonly #sizes: Map<string, number>
+  readonly #copies: Map<string, StoredObject[]>
 
   constructor(objects: readonly StoredObject[]) {
     const sorted = [...objects].sort((a, b) => (a.name < b.name ? -1 : 1))
     const matching = (pattern: RegExp): StoredObject[] => sorted.filter(({ name }) => pattern.test(name))
     this.sets = matching(/^sets\/\d{22}[\da-f]{8}$/).map(listedSet)
-    this.packs = matching(/^packs\/[\da-f]{2}\/\d{8}[\da-f]{16}$/).sort(
-      (a, b) => writtenFor(b.name) - writtenFor(a.name),
-    )
-    this.parts = matching(/^metadata\/\d{22}[\da-f]{8}\d{5}$/)
+    this.packs = newestFirst(matching(/^packs\/[\da-f]{2}\/\d{8}[\da-f]{16}$/))
+    this.shared = newestFirst(matching(/^(parts|lists)\/[\da-f]{2}\/\d{8}[\da-f]{56}$/))
+    this.#copies = Map.groupBy(this.shared, ({ name }) => digestIn(name))
+    this.ownParts = matching(/^metadata\/\d{22}[\da-f]{8}\d{5}$/)
     this.unusedLists = matching(/^unused\/\d{14}[\da-f]{8}$/)
     this.members = matching(/^members\/[\da-f]{72}$/)
-    this.damageNotes = matching(/^damaged\/\d{8}[\da-f]{16}$/)
+    this.damageNotes = matching(/^damaged\/\d{8}([\da-f]{16}|[\da-f]{56})$/)
     this.writer = matching(/^writers\/\d{8}[\da-f]{32}$/).at(-1)
     this.totalBytes = objects.reduce((sum, { bytes }) => sum + bytes, 0)
     this.#sizes = new Map(objects.map(({ name, bytes }) => [name, bytes]))
@@ -90,9 +117,14 @@ export class Inventory {
     return this.#sizes.get(name)
   }
 
+  /** The shared objects whose names have this digest, newest first. */
+  copiesOf(digest: string): StoredObject[] {
+    return this.#copies.get(digest) ?? []
+  }
+
   /** A head that cannot be read, and that has no metadata either, is not a set that could ever be restored. */
   hasMetadataOf({ id }: BackupSet): boolean {
-    return this.#sizes.has(partName(id, 0))
+    return this.#sizes.has(ownPartName(id))
   }
 
   /** The name of a record that makes `writerId` the writer. */

@@ -7,7 +7,17 @@ import type { BackupKeep } from '../api/backups.js'
 import type { StoredObject } from '../store/backends/backend.js'
 import type { Catalog } from './catalog.js'
 import { expiredIn } from './expiry.js'
-import { DAY_MS, newUnusedName, unusedSinceMs, writtenFor, type Inventory, type ListedSet } from './layout.js'
+import {
+  DAY_MS,
+  digestIn,
+  isSharedName,
+  newUnusedName,
+  unusedSinceMs,
+  writtenFor,
+  type Inventory,
+  type ListedSet,
+} from './layout.js'
+import { allOf, PartReader } from './part-reader.js'
 import { prefetch } from './prefetch.js'
 import { readSetHead } from './set.js'
 import type { Target } from './target.js'
@@ -66,18 +76,29 @@ export async function prune(target: Target, inventory: Inventory, options: Prune
 /** The last of `kept` is the newest set that has been authenticated, if there is one. */
 async function unusedObjects(
   target: Target,
-  { packs, parts }: Inventory,
+  inventory: Inventory,
   kept: readonly ListedSet[],
   driveId: Buffer,
 ): Promise<Set<string>> {
-  // Objects of a set that is not finished are left for the next run to reuse.
-  const newest = kept.at(-1)?.number ?? 0
-  const unused = new Set([...packs, ...parts].map(({ name }) => name).filter((name) => writtenFor(name) <= newest))
+  const reader = new PartReader(target, inventory)
+  const used = new Set<string>()
+  let lastUnknown = -1
   for (const set of kept) {
     const head = await readSetHead(target, set, driveId)
-    if (head) for (const { name } of [...head.packs, ...head.parts]) unused.delete(name)
-    // The head may be readable another time, and could name anything that existed when it was written.
-    else for (const name of unused) if (writtenFor(name) <= set.number) unused.delete(name)
+    const objects = head && (await reader.objectsOf(head))
+    for (const { name } of objects ? allOf(objects) : []) used.add(name)
+    // A head or a list may be readable another time, and could name anything that existed when it was written.
+    if (!objects?.hasAllParts || !objects.hasAllPacks) lastUnknown = Math.max(lastUnknown, set.number)
   }
-  return unused
+  // A run writes a shared object again only if it is damaged or missing, so the sets that name it depend on the copy.
+  for (const name of [...used].filter(isSharedName)) {
+    for (const copy of inventory.copiesOf(digestIn(name)))
+      if (writtenFor(copy.name) >= writtenFor(name)) used.add(copy.name)
+  }
+  // Objects of a set that is not finished are left for the next run to reuse.
+  const newest = kept.at(-1)?.number ?? 0
+  const names = [...inventory.packs, ...inventory.ownParts, ...inventory.shared].map(({ name }) => name)
+  return new Set(
+    names.filter((name) => !used.has(name) && writtenFor(name) > lastUnknown && writtenFor(name) <= newest),
+  )
 }

@@ -1,20 +1,22 @@
 /**
- * Passes the damage that a restore has found on to later runs, which would otherwise trust the lists of those packs. The
+ * Passes the damage that a restore has found on to later runs, which would otherwise reuse those packs and parts. The
  * restored store remembers it, and the target gets a note for other devices, if it accepts one. Anybody could add such a
- * note, so a run reads the pack before it believes a report.
+ * note, so a run reads the object before it believes a report.
  */
 import { isDfsError } from '../errors.js'
 import type { Journal } from '../log/journal.js'
+import type { StoredObject } from '../store/backends/backend.js'
 import type { Database } from '../store/index/database.js'
-import { damageNoteName, type Inventory } from './layout.js'
+import { damageNoteName, isPackName, type Inventory } from './layout.js'
 import { examinePack } from './pack.js'
+import { PartReader } from './part-reader.js'
 import type { Target } from './target.js'
 
-export async function reportDamage(target: Target, db: Database, packs: readonly string[]): Promise<void> {
-  if (packs.length === 0) return
-  db.setMeta('backup_damage', packs.join('\n'))
+export async function reportDamage(target: Target, db: Database, objects: readonly string[]): Promise<void> {
+  if (objects.length === 0) return
+  db.setMeta('backup_damage', objects.join('\n'))
   try {
-    for (const pack of packs) await target.putRecord(damageNoteName(pack), Buffer.alloc(0))
+    for (const name of objects) await target.putRecord(damageNoteName(name), Buffer.alloc(0))
   } catch (error) {
     // The target may be read-only or full.
     if (!isDfsError(error) || target.signal.aborted) throw error
@@ -23,27 +25,33 @@ export async function reportDamage(target: Target, db: Database, packs: readonly
 
 export interface VerifyOptions {
   store: { readonly db: Database; readonly journal: Pick<Journal, 'check' | 'touched'> }
-  /** These packs are not read again. */
+  /** These objects are not read again. */
   known: ReadonlySet<string>
-  /** Whether the notes on packs that are intact or gone may be deleted. */
+  /** Whether the notes on objects that are intact or gone may be deleted. */
   isPruned: boolean
 }
 
-/** Returns the reported packs that are indeed damaged, other than the known ones. Forgets the intact ones. */
+/** Returns the reported objects that are indeed damaged, other than the known ones. Forgets the intact ones. */
 export async function verifyReports(target: Target, inventory: Inventory, options: VerifyOptions): Promise<string[]> {
   const { store, known, isPruned } = options
   const own = new Set(ownReports(store.db))
   const notes = new Set(inventory.damageNotes.map(({ name }) => name))
   const found: string[] = []
-  for (const pack of inventory.packs) {
-    const note = damageNoteName(pack.name)
-    if (!own.has(pack.name) && !notes.has(note)) continue
-    if (!known.has(pack.name)) {
-      if ((await examinePack(target, pack, await target.read(pack))).isIntact) {
-        if (own.has(pack.name)) forgetReport(store, pack.name)
+  const reader = new PartReader(target, inventory)
+  const isIntact = async (object: StoredObject): Promise<boolean> =>
+    isPackName(object.name)
+      ? (await examinePack(target, object, await target.read(object))).isIntact
+      : reader.isIntact(object)
+  for (const object of [...inventory.packs, ...inventory.shared]) {
+    const { name } = object
+    const note = damageNoteName(name)
+    if (!own.has(name) && !notes.has(note)) continue
+    if (!known.has(name)) {
+      if (await isIntact(object)) {
+        if (own.has(name)) forgetReport(store, name)
         continue
       }
-      found.push(pack.name)
+      found.push(name)
     }
     notes.delete(note)
   }
@@ -64,9 +72,9 @@ export function ownReports(db: Database): string[] {
   return db.getMeta('backup_damage')?.split('\n') ?? []
 }
 
-function forgetReport({ db, journal }: VerifyOptions['store'], pack: string): void {
+function forgetReport({ db, journal }: VerifyOptions['store'], object: string): void {
   journal.check()
-  const others = ownReports(db).filter((name) => name !== pack)
+  const others = ownReports(db).filter((name) => name !== object)
   db.setMeta('backup_damage', others.join('\n'))
   journal.touched()
 }

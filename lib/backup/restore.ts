@@ -19,15 +19,18 @@ import { openSegments } from '../store/segments/directory.js'
 import { RECORD_BYTES } from '../store/segments/record.js'
 import type { SegmentStore } from '../store/segments/segments.js'
 import { publicSet } from './catalog.js'
+import { commit } from './commit.js'
 import { PARALLEL_LISTS } from './content.js'
-import type { Inventory, ListedSet } from './layout.js'
+import { isSharedName, type Inventory, type ListedSet } from './layout.js'
 import { noteLostDevices } from './lost-devices.js'
+import { readMetadata } from './metadata.js'
 import { filesIn } from './missing-files.js'
 import { neededChunks, type NeededChunks } from './needed-chunks.js'
 import { chunksIn, listIn, PACK_BYTES, readList, type PackEntry } from './pack.js'
+import { PartReader } from './part-reader.js'
 import { prefetch } from './prefetch.js'
 import { reportDamage } from './reported-damage.js'
-import { commit, isIncomplete, readMetadata, readSetHead, type VerifiedSet } from './set.js'
+import { isIncomplete, readSetHead, type VerifiedSet } from './set.js'
 import { skipArchived, Target, type TargetOptions } from './target.js'
 import { SystemClock } from '../clock.js'
 import { Membership } from '../membership/membership.js'
@@ -162,10 +165,12 @@ class Restore {
   readonly #sets: ListedSet[]
   #setsOfRemoved: BackupSet[] = []
   readonly #damagedPacks: string[] = []
+  readonly #reader: PartReader
 
   constructor(source: Source, sets: ListedSet[]) {
     this.#source = source
     this.#sets = sets
+    this.#reader = new PartReader(source.target, source.inventory)
   }
 
   /** With `mayPassOver`, prefers the newest set of a member to newer ones of removed devices. */
@@ -204,11 +209,13 @@ class Restore {
       const chunks = new ChunkTable(db)
       chunks.indexIds()
       const needed = await neededChunks(db.sql, target.signal)
-      const own = new Set(head.packs.map(({ name }) => name))
+      // The packs of a list that is lost are found among the others.
+      const { packs } = await this.#reader.objectsOf(head)
+      const own = new Set(packs.map(({ name }) => name))
       const store = openSegments(dir, keys.driveId)
       try {
         const loader = { db, chunks, store, needed }
-        await this.#loadPacks(loader, head.packs, () => true)
+        await this.#loadPacks(loader, packs, () => true)
         // Another pack may have a good copy of a damaged chunk.
         const others = inventory.packs.filter(({ name }) => !own.has(name))
         if (needed.required.size > 0)
@@ -216,7 +223,7 @@ class Restore {
       } finally {
         await store.close()
       }
-      await reportDamage(target, db, this.#damagedPacks)
+      await this.#reportDamage(db)
       const lost = await filesIn(db, chunks, keys, needed.required)
       const restored = {
         set,
@@ -229,10 +236,16 @@ class Restore {
       if (!isIncomplete(head)) return restored
       return { ...restored, set: { ...set, isIncomplete: true }, completeSet: await this.#completeBefore(listed) }
     }
+    await this.#reportDamage(db)
     if (isKeyRemoved)
       throw fail('KEY_INVALID', 'this key was removed from the drive before these sets were made; use a newer key')
     if (damagedSets.length === 0) throw fail('ENOENT', `${target.shown} has no such backup of this drive`)
     throw fail('CONTENT_LOST', `the metadata of the backup in ${target.shown} is damaged; restore from another target`)
+  }
+
+  #reportDamage(db: Database): Promise<void> {
+    const parts = [...this.#reader.damaged].filter(isSharedName)
+    return reportDamage(this.#source.target, db, [...this.#damagedPacks, ...parts])
   }
 
   async #completeBefore({ number }: ListedSet): Promise<BackupSet | undefined> {
@@ -246,12 +259,13 @@ class Restore {
 
   /** Returns false if the metadata is damaged. */
   async #loadMetadata(db: Database, head: VerifiedSet): Promise<boolean> {
-    const { target, keys, onProgress } = this.#source
-    const total = head.parts.reduce((sum, { bytes }) => sum + bytes, 0)
+    const { keys, onProgress } = this.#source
+    const { parts } = await this.#reader.objectsOf(head)
+    const total = parts.reduce((sum, { bytes }) => sum + bytes, 0)
     let done = 0
     const onPart = ({ bytes }: StoredObject): void =>
       onProgress({ phase: 'restoring metadata', done: (done += bytes), total, unit: 'bytes' })
-    if (await readMetadata(target, head, { keys, into: db, onPart })) return false
+    if (!(await readMetadata(this.#reader, head, { keys, into: db, onPart }))) return false
     SnapshotSink.check(db)
     return true
   }

@@ -3,10 +3,10 @@
  *
  *   1. copy the file contents that the target lacks, while the drive goes on changing
  *   2. take a snapshot of the metadata, and hold its chunks against garbage collection
- *   3. upload the snapshot, and the contents that were written during step 1
+ *   3. upload the parts of the snapshot that the target lacks, and the contents that were written during step 1
  *   4. write the head of the set, and prune
  *
- * The long first step thus holds no disk space, and a run that fails there leaves only packs that the next run reuses.
+ * The long first step thus holds no disk space, and a run that fails there leaves only objects that the next run reuses.
  */
 import { createHash } from 'node:crypto'
 import type { BackupKeep, BackupReport, LeftOutChanges } from '../api/backups.js'
@@ -23,12 +23,15 @@ import { nextSetNumber, publicSet, type Catalog } from './catalog.js'
 import { SetContent, type ContentHost } from './content.js'
 import { IncompleteBackup } from './incomplete.js'
 import type { Ledger } from './ledger.js'
-import { newSetId, type Inventory, type ListedSet } from './layout.js'
+import { newestFirst, newSetId, type Inventory, type ListedSet } from './layout.js'
 import { leftOutChanges, type LeftOutHost } from './left-out.js'
+import { writeMetadata, type WrittenMetadata } from './metadata.js'
 import { beginRead, neededChunks } from './needed-chunks.js'
+import { allOf, PartReader } from './part-reader.js'
+import { PartWriter } from './part-writer.js'
 import { isPruneDue, prune, type Pruned } from './prune.js'
 import { verifyReports } from './reported-damage.js'
-import { INCOMPLETE, readSetHead, writeMetadata, writeSetHead, type SetHead } from './set.js'
+import { INCOMPLETE, readSetHead, writeSetHead, type SetHead } from './set.js'
 import type { Target } from './target.js'
 import { listAsWriter, type WriterRecord } from './writer.js'
 import { writeMembers } from './members.js'
@@ -53,8 +56,8 @@ export interface RunOptions {
   keep: BackupKeep | null
   /** The names of objects that a check has found to be damaged. */
   damaged: ReadonlySet<string>
-  /** Called with packs that a restore has reported. It must add them to `damaged`. */
-  onDamaged: (packs: string[]) => void
+  /** Called with objects that a restore has reported. It must add them to `damaged`. */
+  onDamaged: (objects: string[]) => void
   onProgress: OnProgress
   ledger: Ledger
   /** Whether to write a set even if the contents of some files are unavailable. The run fails in either case. */
@@ -194,10 +197,12 @@ export class BackupRun {
 
   /** The newest set, if it is complete and has this fingerprint. */
   async #currentSet({ inventory, catalog }: Listing, fingerprint: Buffer): Promise<ListedSet | undefined> {
-    const { damaged } = this.#options
+    const { target, damaged } = this.#options
     const [newest, head] = [catalog.sets.at(-1), await this.#newestHead(catalog)]
     if (!newest || !head?.fingerprint.equals(fingerprint)) return undefined
-    const objects = [newest.head, ...head.parts, ...head.packs]
+    const reader = new PartReader(target, inventory)
+    const objects = [newest.head, ...allOf(await reader.objectsOf(head))]
+    if (reader.damaged.size > 0) return undefined
     return objects.every((object) => inventory.has(object) && !damaged.has(object.name)) ? newest : undefined
   }
 
@@ -206,11 +211,14 @@ export class BackupRun {
     const { chunks, clock, collector, journal } = this.#host
     const { target, keep, damaged, onProgress } = this.#options
     const setNumber = nextSetNumber(catalog)
-    const previous = (await this.#newestHead(catalog))?.packs ?? []
+    const newest = await this.#newestHead(catalog)
+    const previous = newest && (await new PartReader(target, inventory).objectsOf(newest))
+    const parts = new PartWriter({ target, inventory, setNumber, damaged })
+    await parts.trust(previous?.parts ?? [])
     journal.end()
-    const options = { target, setNumber, isPruned: keep !== null, previous, onProgress }
+    const options = { target, setNumber, isPruned: keep !== null, previous: previous?.packs ?? [], onProgress }
     const content = new SetContent(this.#host, options, new Bits())
-    const parts: StoredObject[] = []
+    const ownParts: StoredObject[] = []
     let release: (() => void) | undefined
     let setId: string
     let head: SetHead
@@ -220,15 +228,15 @@ export class BackupRun {
       setId = newSetId(setNumber, clock.nowMs())
       const { last } = chunks
       release = chunks.hold((num) => num <= last && !content.stored.has(num))
-      head = await this.#copySnapshot(setId, content, parts)
+      head = await this.#copySnapshot(setId, content, parts, ownParts)
       const now = await this.#list()
       // A removal during the run has changed the key of the objects since.
       await writeMembers(target, now, this.#host.membership, keep !== null, damaged)
-      if (!content.reused.every((pack) => now.has(pack)))
+      if (![...content.reused, ...parts.reused].every((object) => now.has(object)))
         throw fail('EIO', `data was removed from ${target.shown} during the backup; run the backup again`)
     } catch (error) {
-      // Packs stay for the next run, unless they fill the target: then not even a smaller set would fit.
-      const useless = isDfsError(error, 'ENOSPC') ? [...parts, ...content.written] : parts
+      // Shared objects stay for the next run, unless they fill the target: then not even a smaller set would fit.
+      const useless = isDfsError(error, 'ENOSPC') ? [...ownParts, ...parts.written, ...content.written] : ownParts
       if (keep) await this.#discard(useless).catch(() => {})
       throw error
     } finally {
@@ -263,8 +271,13 @@ export class BackupRun {
     if (lacking.files > 0) throw new IncompleteBackup(lacking, content.shortage.why)
   }
 
-  /** Adds the parts that it has uploaded to `parts`. */
-  async #copySnapshot(setId: string, content: SetContent, parts: StoredObject[]): Promise<SetHead> {
+  /** Adds the set's own part to `ownParts` as soon as it is uploaded. */
+  async #copySnapshot(
+    setId: string,
+    content: SetContent,
+    writer: PartWriter,
+    ownParts: StoredObject[],
+  ): Promise<SetHead> {
     const { db, replica, journal } = this.#host
     const { target, onProgress } = this.#options
     await replica.finishSettling()
@@ -277,15 +290,16 @@ export class BackupRun {
     const [gift, scan] = await Promise.allSettled([taking, neededChunks(index, target.signal, content.stored)])
     index.close()
     if (gift.status === 'rejected') throw gift.reason
-    let signed: Buffer
+    let metadata: WrittenMetadata
     try {
       if (scan.status === 'rejected') throw scan.reason
       let done = 0
-      signed = await writeMetadata(target, setId, gift.value, (part) => {
-        parts.push(part)
+      const onPart = (part: StoredObject): void => {
         done += part.bytes
         onProgress({ phase: 'backing up metadata', done, total: Math.max(done, gift.value.totalBytes), unit: 'bytes' })
-      })
+      }
+      metadata = await writeMetadata(gift.value, { target, writer, setId, onPart })
+      ownParts.push(metadata.own)
     } finally {
       gift.value.close()
     }
@@ -293,8 +307,13 @@ export class BackupRun {
     const { required } = scan.value
     this.#incomplete =
       required.size > 0 ? new IncompleteBackup(await this.#filesOf(required), content.shortage.why, true) : undefined
-    const packs = [...content.reused, ...content.written]
-    return { fingerprint: this.#incomplete ? INCOMPLETE : fingerprint, signed, parts, packs }
+    return {
+      fingerprint: this.#incomplete ? INCOMPLETE : fingerprint,
+      signed: metadata.signed,
+      partItems: [...(await writer.storeLists(metadata.shared)), metadata.own],
+      // The order must be the same in every run, so that the lists can be reused.
+      packItems: await writer.storeLists(newestFirst([...content.reused, ...content.written])),
+    }
   }
 
   #filesOf(nums: Bits): ReturnType<typeof filesOfChunks> {

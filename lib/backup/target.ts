@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import sodium from 'sodium-native'
 import { fail, isDfsError, type DfsError } from '../errors.js'
 import type { DriveKeys } from '../keys/derive.js'
+import type { Epoch } from '../keys/epochs.js'
 import { openRandom, sealRandom } from '../seal/random-nonce.js'
 import {
   BackendError,
@@ -22,7 +23,7 @@ import { ownMountDirs } from '../util/own-mounts.js'
 import { retrying } from '../store/backends/retry.js'
 import { Throttle, type Limits } from '../store/backends/throttle.js'
 import { freeNow } from '../util/free-now.js'
-import { Inventory } from './layout.js'
+import { DIGEST_BYTES, Inventory } from './layout.js'
 import { mkdirSync, rm, writeFile } from '../util/store-fs.js'
 
 /** A wrong address should be reported soon, but a short outage should not end a long transfer. */
@@ -30,10 +31,10 @@ const FIRST_RETRY_MS = 5000
 const RETRY_MS = 120_000
 const PREFIX_BYTES = 8
 /**
- * A backup's format rises with the protocol number, because its sets contain ops. A mailbox keeps its format, so that
- * every device can read the membership records in it, and the protocol numbers of its letters.
+ * A backup's format also rises with the protocol number, because its sets contain ops. A mailbox keeps its format, so
+ * that every device can read the membership records in it, and the protocol numbers of its letters.
  */
-const FORMATS = { backup: 2, mailbox: 1 }
+const FORMATS = { backup: 3, mailbox: 1 }
 /** The head of a set of 100 TiB fits. A larger object is not loaded into memory. */
 const MAX_READ_BYTES = 256 << 20
 /** Devices combine their objects, so a real mailbox has far fewer. */
@@ -55,6 +56,11 @@ export interface TargetOptions {
   mayLackMarker?: boolean
   /** Set for a mailbox. `tag` keeps isolated devices apart, and `backend` replaces the address in the simulator. */
   mailbox?: { tag: Buffer; backend?: Backend | undefined }
+}
+
+interface OpenedRecord {
+  format: number
+  contents: Buffer
 }
 
 export class Target {
@@ -208,6 +214,10 @@ export class Target {
 
   /** Undefined if the record is damaged. Throws EOPNOTSUPP if a newer version of dfs wrote it. */
   open(name: string, sealed: Buffer): Buffer | undefined {
+    return this.#open(name, sealed)?.contents
+  }
+
+  #open(name: string, sealed: Buffer): OpenedRecord | undefined {
     let plain: Buffer
     try {
       plain = openRandom({ epochs: this.#options.keys.epochs, purpose: 'snapshot' }, sealed, associated(name))
@@ -216,7 +226,7 @@ export class Target {
     }
     if (plain[0] > this.#format)
       throw fail('EOPNOTSUPP', `a newer version of dfs wrote the backup in ${this.shown}; upgrade dfs`)
-    return plain.subarray(1)
+    return { format: plain[0], contents: plain.subarray(1) }
   }
 
   /** Stores an object that consists of one sealed record. */
@@ -226,8 +236,26 @@ export class Target {
 
   /** Undefined if the object is missing or damaged. */
   async readRecord(object: StoredObject): Promise<Buffer | undefined> {
+    return (await this.readWithFormat(object))?.contents
+  }
+
+  /** Like `readRecord`, and tells in which format the record was written. */
+  async readWithFormat(object: StoredObject): Promise<OpenedRecord | undefined> {
     const sealed = await this.read(object)
-    return sealed && this.open(object.name, sealed)
+    return sealed && this.#open(object.name, sealed)
+  }
+
+  /** Like `readRecord`, and returns what `digestOf` gave when the record was sealed. */
+  async readDigested(object: StoredObject): Promise<{ contents: Buffer; digest: string } | undefined> {
+    const { epochs } = this.#options.keys
+    const sealed = await this.read(object)
+    const contents = sealed && this.open(object.name, sealed)
+    return contents && { contents, digest: digestWith(epochs.find(sealed, 0) ?? epochs.first, contents) }
+  }
+
+  /** Identifies the contents of a record. It changes with each removal, so a removed device can compute no new one. */
+  digestOf(contents: Buffer): string {
+    return digestWith(this.#options.keys.epochs.current, contents)
   }
 
   get #format(): number {
@@ -275,6 +303,12 @@ export function unavailable(shown: string, error: Error, noun = 'backup target')
 /** Throws the error of a read again, unless the object is archived. */
 export function skipArchived(error: Error): undefined {
   if (!isArchived(error.cause)) throw error
+}
+
+function digestWith(epoch: Epoch, contents: Buffer): string {
+  const digest = Buffer.alloc(DIGEST_BYTES)
+  sodium.crypto_generichash(digest, contents, epoch.key('backupDigest'))
+  return digest.toString('hex')
 }
 
 function associated(name: string): Buffer {

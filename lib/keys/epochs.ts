@@ -17,6 +17,7 @@ const READ_CONTEXTS = {
   value: 'dfsvalue',
   log: 'dfs-logs',
   snapshot: 'dfs-snap',
+  backupDigest: 'dfs-part',
   thumbnail: 'dfsthumb',
   carriedRead: 'dfscarry',
 } as const

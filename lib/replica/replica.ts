@@ -35,7 +35,7 @@ import { LocalLog } from './local-log.js'
 import { MAX_DEVICE_NAME_BYTES } from '../limits.js'
 import { EntrySealer, signEntry, verifyEntry } from '../seal/entry.js'
 import { SNAPSHOT_ID_BYTES, SnapshotSealer } from '../seal/snapshot.js'
-import { FreshSnapshot, type SnapshotGift } from './snapshot/snapshot.js'
+import { FreshSnapshot } from './snapshot/snapshot.js'
 import { ELSEWHERE, type ChunkTable } from '../store/chunk-table.js'
 import type { Database } from '../store/index/database.js'
 import { SnapshotSource } from './snapshot/tables.js'
@@ -512,7 +512,7 @@ export class Replica {
    * All metadata as it is now, in one consistent read, for a device that joins or (`withChunks`) keeps it; durable here
    * before it leaves. Close it. KEY_KIND on a device that may not write.
    */
-  async snapshot(withChunks = false): Promise<SnapshotGift> {
+  async snapshot(withChunks = false): Promise<FreshSnapshot> {
     const { keys, device, db, clock } = this.#p
     if (!keys.canWrite) throw fail('KEY_KIND', 'creating a snapshot requires the full key')
     this.share()

@@ -8,6 +8,8 @@ import type { AddBackupOptions } from '../../lib/api/backups.js'
 import { restoreBackup, type RestoreBackupOptions, type RestoredBackup } from '../../lib/backup/restore.js'
 import { fromMs, type Clock } from '../../lib/clock.js'
 import { Drive, type CreateOptions } from '../../lib/drive.js'
+import { FolderBackend } from '../../lib/store/backends/folder.js'
+import { setKnobs } from './knobs.js'
 import { otherDiskDir, scratchDir } from './scratch.js'
 
 /** The environment of a daemon whose backup is on "another disk", which may be a tmpfs. */
@@ -135,4 +137,33 @@ export async function makeFinal(drive: Drive): Promise<void> {
   await drive.sync()
   drive.journal.commit()
   drive.engine.settle(drive.replica.roster.awaited(), Infinity)
+}
+
+/** Calls `before` ahead of each request that changes a folder. Returns the function that ends this. */
+export function beforeChanges(t: Assert, before: (kind: 'put' | 'remove', name: string) => unknown): () => void {
+  const { prototype } = FolderBackend
+  const own = Object.getOwnPropertyDescriptors(prototype)
+  prototype.putBytes = async function (name, ...rest) {
+    await before('put', name)
+    return own.putBytes.value!.call(this, name, ...rest)
+  }
+  prototype.remove = async function (name) {
+    await before('remove', name)
+    return own.remove.value!.call(this, name)
+  }
+  const end = (): void => void Object.defineProperties(prototype, own)
+  t.teardown(end, { force: true })
+  return end
+}
+
+/** Cuts the metadata of a few dozen files into many parts and lists. Call it before a drive is opened. */
+export function useSmallParts(t: Assert): void {
+  setKnobs(t, { 'part-rows.PART_BYTES': 1024, 'part-writer.LIST_BYTES': 256 })
+}
+
+/** Writes small files with the names 0, 1, 2 and so on into a new folder. */
+export async function writeMany(drive: Drive, folder: string, count: number): Promise<void> {
+  await drive.mkdir(folder)
+  for (let i = 0; i < count; i++) await drive.fs.writeFile(`${folder}/${i}`, `file ${i}`)
+  await makeFinal(drive)
 }

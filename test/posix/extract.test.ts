@@ -4,7 +4,8 @@ import { basename, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test, { type Assert } from 'brittle'
 import { restoreBackup } from '../../lib/backup/restore.js'
-import { backedUpDrive, flipByte, writeRandom } from '../helpers/backups.js'
+import { backedUpDrive, flipByte, makeFinal, useSmallParts, writeMany, writeRandom } from '../helpers/backups.js'
+import { longTest } from '../helpers/long-test.js'
 import { mountpoint } from '../helpers/memmount.js'
 import { MountedDevice } from '../helpers/mounted-devices.js'
 import { need } from '../helpers/programs.js'
@@ -64,6 +65,7 @@ for (const release of ['9a4394ee', 'dfdd1394']) {
 }
 
 test('a new backup with odd names, links, holes, a repack and two removals equals a mount', async (t) => {
+  useSmallParts(t)
   const { drive, target } = await backedUpDrive(t)
   await wornFile(drive)
   await repack(drive)
@@ -112,5 +114,32 @@ test('damage is reported, and no wrong byte is written', async (t) => {
     t.alike([code, readdirSync(dir)], [5, ['intact']])
     t.ok(stderr.includes('Not restored: /later'), stderr)
     t.alike(readFileSync(join(dir, 'intact')), intact)
+  }
+})
+
+longTest('every set of a backup with formats 1 and 3 equals a mount of the restored drive', async (t) => {
+  const dir = await unpacked(t, 'backup-3', 'backup.tar.xz')
+  const [key, backup] = [readFileSync(join(dir, 'key.txt'), 'utf8').trim(), join(dir, 'usb')]
+  const sets = (await reader(key, '--list', backup)).stdout.match(/^\w+(?=.*UTC$)/gm)!
+  t.is(sets.length, 3)
+  for (const set of sets) await compareWithMount(t, key, backup, set)
+})
+
+longTest('a damaged part or list that sets share is reported, until a later run has replaced it', async (t) => {
+  useSmallParts(t)
+  const { drive, key, target } = await backedUpDrive(t)
+  await writeMany(drive, '/many', 60)
+  for (const kind of ['lists', 'parts']) {
+    await drive.fs.writeFile(`/${kind}`, kind)
+    await makeFinal(drive)
+    const before = new Set(target.objects())
+    const { set } = await drive.runBackup('usb')
+    const object = target.objects(kind).find((path) => !before.has(path))!
+    flipByte(object, 60)
+    const { code, stderr, dir } = await extracted(t, key, target.dir)
+    t.alike([code, readdirSync(dir), stderr.includes(basename(object))], [1, [], true], stderr)
+    await drive.checkBackup('usb', { data: true })
+    await drive.runBackup('usb')
+    await compareWithMount(t, key, target.dir, set.id)
   }
 })

@@ -1,5 +1,5 @@
 /** The key and a target give the drive back, whatever happened to the drive, to a run, or to parts of the target. */
-import test, { type Assert } from 'brittle'
+import test from 'brittle'
 import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { restoreBackup } from '../../lib/backup/restore.js'
@@ -8,6 +8,7 @@ import { BackendError } from '../../lib/store/backends/backend.js'
 import { FolderBackend } from '../../lib/store/backends/folder.js'
 import {
   backedUpDrive,
+  beforeChanges,
   DAY_MS,
   describe,
   flipByte,
@@ -22,23 +23,6 @@ import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const KIB = 1024
 const MIB = 1 << 20
-
-/** Calls `before` ahead of each request that changes a folder. Returns the function that ends this. */
-function beforeChanges(t: Assert, before: (kind: 'put' | 'remove', name: string) => unknown): () => void {
-  const { prototype } = FolderBackend
-  const own = Object.getOwnPropertyDescriptors(prototype)
-  prototype.putBytes = async function (name, ...rest) {
-    await before('put', name)
-    return own.putBytes.value!.call(this, name, ...rest)
-  }
-  prototype.remove = async function (name) {
-    await before('remove', name)
-    return own.remove.value!.call(this, name)
-  }
-  const end = (): void => void Object.defineProperties(prototype, own)
-  t.teardown(end, { force: true })
-  return end
-}
 
 test('a restore gives back contents, modes, times, links and attributes, and the drive works on', async (t) => {
   const { drive, key, target } = await backedUpDrive(t)

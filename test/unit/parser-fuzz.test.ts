@@ -195,7 +195,7 @@ test('a damaged pack is never intact, and yields a limited number of chunks', (t
 test('a record of a backup that is sealed but malformed counts as damaged', (t) =>
   withTarget(t, async (target) => {
     const objects = [{ name: 'a', bytes: 1 }]
-    const setHead = { fingerprint: Buffer.alloc(32), signed: Buffer.alloc(9), parts: objects, packs: objects }
+    const setHead = { fingerprint: Buffer.alloc(32), signed: Buffer.alloc(9), partItems: objects, packItems: objects }
     const set = await writeSetHead(target, '1', setHead)
     const samples = [
       Buffer.from((await target.readRecord(set.head))!),

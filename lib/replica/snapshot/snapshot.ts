@@ -63,18 +63,18 @@ export function readMeta(bytes: Buffer, driveId: Buffer): SnapshotMeta {
 export class FreshSnapshot implements SnapshotGift {
   readonly meta: Buffer
   readonly totalBytes: number
-  readonly #source: SnapshotSource
+  readonly source: SnapshotSource
   readonly #pieces: Generator<Piece>
-  readonly #sign: (made: { pieces: number; totalBytes: number; hash: Buffer }) => Buffer
+  readonly sign: (made: { pieces: number; totalBytes: number; hash: Buffer }) => Buffer
   #count = 0
   #bytes = 0
 
   /** `source` is closed with this. `sign` makes the head. */
   constructor(o: { id: Buffer; source: SnapshotSource; sealer: SnapshotSealer; withChunks: boolean; sign: (made: { pieces: number; totalBytes: number; hash: Buffer }) => Buffer }) {
     this.meta = metaOfFresh(o.id)
-    this.#source = o.source
+    this.source = o.source
     this.totalBytes = o.source.totalBytes
-    this.#sign = o.sign
+    this.sign = o.sign
     this.#pieces = pieces(o)
   }
 
@@ -87,13 +87,13 @@ export class FreshSnapshot implements SnapshotGift {
   }
 
   end(hash: Buffer): Buffer {
-    return this.#sign({ pieces: this.#count, totalBytes: this.#bytes, hash })
+    return this.sign({ pieces: this.#count, totalBytes: this.#bytes, hash })
   }
 
   close(): void {
     // What is not read to its end holds the index's connection.
     this.#pieces.return(undefined)
-    this.#source.close()
+    this.source.close()
   }
 }
 

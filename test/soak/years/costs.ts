@@ -1,6 +1,7 @@
 /** Measures what a drive costs. */
 import type { Assert } from 'brittle'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { PartReader } from '../../../lib/backup/part-reader.js'
 import { readSetHead } from '../../../lib/backup/set.js'
 import { Target } from '../../../lib/backup/target.js'
 import type { Drive } from '../../../lib/drive.js'
@@ -42,10 +43,11 @@ export async function costsOf(t: Assert, family: Family, idleSeconds: number): P
 async function backupCosts(t: Assert, { desk: { drive }, backup }: Family): Promise<Costs> {
   const { signal } = new AbortController()
   const options = { address: backup.address, credentials: {}, keys: drive.keys, scratchDir: scratchDir(t), signal }
-  const { packs, parts } = await Target.use(
-    options,
-    async (target) => (await readSetHead(target, (await target.list()).sets.at(-1)!, drive.keys.driveId))!,
-  )
+  const { packs, parts } = await Target.use(options, async (target) => {
+    const inventory = await target.list()
+    const head = await readSetHead(target, inventory.sets.at(-1)!, drive.keys.driveId)
+    return new PartReader(target, inventory).objectsOf(head!)
+  })
   return {
     'newest backup set, MiB': [...packs, ...parts].reduce((sum, { bytes }) => sum + bytes, 0) / MIB,
     'packs of that set': packs.length,
