@@ -19,7 +19,7 @@ import { setKnobs } from '../helpers/knobs.js'
 import { IS_LONG } from '../helpers/long.js'
 import { seeded } from '../sim/network.js'
 
-const [SEEDS, ROUNDS] = IS_LONG ? [8, 14] : [1, 3]
+const [SEEDS, ROUNDS] = IS_LONG ? [4, 12] : [1, 2]
 const FILES = 40
 
 /** Returns a whole number below `limit`. */

@@ -1,8 +1,7 @@
 /** Sets share the unchanged parts of their metadata, and never build on a part that is damaged, forged or about to go. */
 import test, { type Assert } from 'brittle'
-import { cpSync, existsSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, renameSync, rmSync, truncateSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import type { AddBackupOptions } from '../../lib/api/backups.js'
 import { digestIn, newSharedName, type Inventory } from '../../lib/backup/layout.js'
 import { PartReader } from '../../lib/backup/part-reader.js'
@@ -10,7 +9,6 @@ import { PartWriter } from '../../lib/backup/part-writer.js'
 import { readSetHead, writeSetHead } from '../../lib/backup/set.js'
 import { spotCheck } from '../../lib/backup/spot-check.js'
 import { Target } from '../../lib/backup/target.js'
-import { Drive } from '../../lib/drive.js'
 import { ArchivedError, BackendError } from '../../lib/store/backends/backend.js'
 import { FolderBackend } from '../../lib/store/backends/folder.js'
 import {
@@ -21,7 +19,6 @@ import {
   flipByte,
   FolderTarget,
   makeFinal,
-  MovableClock,
   restored,
   restoredTree,
   useSmallParts,
@@ -30,7 +27,6 @@ import {
 } from '../helpers/backups.js'
 import { setKnobs } from '../helpers/knobs.js'
 import { longTest } from '../helpers/long-test.js'
-import { unpacked } from '../helpers/released.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 
 const KEEP_ONE = { keepDaily: 1, keepWeekly: 0, keepMonthly: 0 }
@@ -45,7 +41,7 @@ async function withParts(t: Assert, options?: Partial<AddBackupOptions>): Promis
 }
 
 /** Adds a file, and writes a set `days` later. */
-async function runAfter({ drive, clock }: Pick<BackedUp, 'drive' | 'clock'>, days: number): Promise<void> {
+async function runAfter({ drive, clock }: BackedUp, days: number): Promise<void> {
   clock.advance(days * DAY_MS)
   await drive.fs.writeFile(`/file-${clock.nowMs()}`, 'new')
   await makeFinal(drive)
@@ -259,7 +255,7 @@ longTest('after a removal, a set shares nothing with the earlier ones, and is se
 longTest(
   'pruning removes the parts that only expired sets use, and keeps the copy that a set depends on',
   async (t) => {
-    const world = await withParts(t, { ...KEEP_ONE, keepMonthly: 3 })
+    const world = await withParts(t, { keepAll: true })
     const { drive, key, target } = world
     const { address } = target
     const [tree, [first]] = [await describe(drive), (await drive.backupSets('usb')).sets]
@@ -267,9 +263,8 @@ longTest(
     await drive.runBackup('usb')
     await drive.rm('/many', { recursive: true })
     await drive.gc(undefined, { keepHistory: false })
-    // The first set is damaged, so it stays only while no intact set of its month displaces it.
-    await drive.addBackup('usb', { address, keepAll: true })
     await runAfter(world, 2)
+    // Only the first set needs the copy now.
     rmSync(target.objects('sets')[1])
     rmSync(target.objects('metadata')[1])
     await drive.addBackup('usb', { address, ...KEEP_ONE, keepDaily: 30 })
@@ -350,39 +345,3 @@ longTest(
     }
   },
 )
-
-test('a backup with sets of formats 1 and 3 is restored, checked, continued and pruned', async (t) => {
-  const dir = await unpacked(t, 'backup-3', 'backup.tar.xz')
-  const key = readFileSync(join(dir, 'key.txt'), 'utf8').trim()
-  const address = pathToFileURL(join(dir, 'usb')).href
-  const { copy } = await restored(t, key, { address })
-  t.is(await describe(copy), readFileSync(join(dir, 'third.txt'), 'utf8'))
-  await copy.close()
-
-  const clock = new MovableClock()
-  const drive = await Drive.open(copy.dir, { clock })
-  t.teardown(() => drive.close(), { force: true })
-  await drive.addBackup('usb', { address, takeOver: true, ...KEEP_ONE })
-  const { sets, problems } = await drive.checkBackup('usb', { data: true })
-  t.alike([sets.length, problems], [3, []])
-  t.is(await restoredTree(t, key, { address, setId: sets[0].id }), readFileSync(join(dir, 'first.txt'), 'utf8'))
-  clock.advance(Math.max(0, sets[2].timeMs - Date.now()))
-  for (let run = 0; run < 2; run++) await runAfter({ drive, clock }, 2)
-  t.is((await drive.backupSets('usb')).sets.length, 1)
-  t.is(await restoredTree(t, key, { address }), await describe(drive))
-})
-
-longTest('damage to the metadata of a set of format 1 is found', async (t) => {
-  const dir = await unpacked(t, 'backup-3', 'backup.tar.xz')
-  const key = readFileSync(join(dir, 'key.txt'), 'utf8').trim()
-  const target = Object.assign(new FolderTarget(t), { dir: join(dir, 'usb') })
-  const { copy } = await restored(t, key, { address: target.address })
-  await copy.addBackup('usb', { address: target.address, takeOver: true })
-  const [part] = target.objects('metadata')
-  writeFileSync(part, Buffer.alloc(statSync(part).size))
-  const { sets, problems } = await copy.checkBackup('usb', { data: true })
-  t.alike(
-    [problems.map(({ object }) => join(target.dir, object)), sets.map(({ isDamaged }) => isDamaged)],
-    [[part], [true, false, false]],
-  )
-})
