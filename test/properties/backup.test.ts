@@ -1,5 +1,5 @@
 /** After random changes, runs, prunes, failures and repaired damage, every kept set restores the drive of its time. */
-import test, { type Assert } from 'brittle'
+import type { Assert } from 'brittle'
 import { rmSync } from 'node:fs'
 import type { Drive } from '../../lib/drive.js'
 import { BackendError } from '../../lib/store/backends/backend.js'
@@ -16,10 +16,11 @@ import {
 } from '../helpers/backups.js'
 import { fixKey } from '../helpers/fixed-key.js'
 import { setKnobs } from '../helpers/knobs.js'
-import { IS_LONG } from '../helpers/long.js'
+import { longTest } from '../helpers/long-test.js'
 import { seeded } from '../sim/network.js'
 
-const [SEEDS, ROUNDS] = IS_LONG ? [4, 12] : [1, 2]
+const SEEDS = 4
+const ROUNDS = 12
 const FILES = 40
 
 /** Returns a whole number below `limit`. */
@@ -63,7 +64,7 @@ async function damageAndRepair({ drive, target }: BackedUp, draw: Draw): Promise
 }
 
 for (let seed = 1; seed <= SEEDS; seed++)
-  test(`every kept set restores the drive of its time, seed ${seed}`, { timeout: 300_000 }, async (t) => {
+  longTest(`every kept set restores the drive of its time, seed ${seed}`, { timeout: 300_000 }, async (t) => {
     const random = seeded(seed)
     const draw: Draw = (limit) => Math.floor(random() * limit)
     const randomBytes = fixKey(t, seed)

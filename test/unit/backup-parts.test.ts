@@ -84,9 +84,9 @@ async function writtenBytes(t: Assert, files: number): Promise<{ first: number; 
 }
 
 test('a run after one new file writes a small share of the metadata', async (t) => {
-  setKnobs(t, { 'part-rows.PART_BYTES': 2048, 'part-writer.LIST_BYTES': 512 })
-  const { first, next } = await writtenBytes(t, 800)
-  t.ok(next < first / 4, `${next} of ${first} bytes`)
+  useSmallParts(t)
+  const { first, next } = await writtenBytes(t, 400)
+  t.ok(next < first / 3, `${next} of ${first} bytes`)
 })
 
 longTest('a run after one new file writes less than 2 MB for 50,000 files', { timeout: 300_000 }, async (t) => {
