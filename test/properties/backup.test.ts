@@ -36,7 +36,7 @@ async function change(drive: Drive, draw: Draw, randomBytes: (bytes: number) => 
     () => drive.link(path(), path()),
     () => drive.chmod(path(), 0o600 + draw(0o100)),
     () => drive.setXattr(path(), Buffer.from('user.note'), randomBytes(draw(3000))),
-    () => drive.symlink(path(), `/link-${draw(FILES)}`),
+    () => drive.symlink('many', `/link-${draw(FILES)}`),
     () => drive.gc(undefined, { keepHistory: false }),
   ]
   await changes[draw(changes.length)]().catch((error: NodeJS.ErrnoException) => {
