@@ -22,7 +22,7 @@ export function* cutIntoParts(groups: Iterable<RowGroup>): Generator<{ contents:
   for (const { table, rows } of groups) {
     const otherColumns = TABLES[table].columns.length - KEY_COLUMNS
     let from = 0
-    for (let start = 0, end = 0; start < rows.length; start = end) {
+    for (let start = 0, end: number; start < rows.length; start = end) {
       const keyEnd = skipColumns(rows, start, KEY_COLUMNS)
       end = skipColumns(rows, keyEnd, otherColumns)
       if (!cutter.add(end - start, rows, start, keyEnd)) continue
