@@ -1,7 +1,7 @@
 /** A row of the call table, and the conversion between a method's parameters and a call's named arguments. */
-import type { DriveApi } from '../api.js'
+import type { DriveApi, Path } from '../api.js'
 import { fail } from '../errors.js'
-import type { Args, Field, Incoming, Outgoing } from './fields.js'
+import type { Args, Field, Incoming, Outgoing, PathRule } from './fields.js'
 import type { Result } from './results.js'
 
 /**
@@ -22,6 +22,8 @@ export interface Call {
   access: Access
   /** For a read call: whether these arguments require write permission. */
   writesIf?(args: Args): boolean
+  /** For a call with a list of files: further paths that a token must be allowed to use. Throws EINVAL for a bad list. */
+  listedPaths?(args: Args): { path: Path; rule: PathRule }[]
   /** One for each parameter of the method. The tuple type preserves the type of each. */
   params: readonly [] | readonly [Param<unknown>, ...Param<unknown>[]]
   result?: Result<unknown>

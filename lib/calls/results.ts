@@ -3,7 +3,7 @@ import type { Conflict, ConflictSide, Dirent, Notice, OnlyHere, Path, VersionLog
 import type { KeptFile } from '../api/members.js'
 import { packPath, unpackPath } from './fields.js'
 
-/** An answer has either a JSON value or a payload. */
+/** The value beside a payload must fit into the header of a frame. */
 export interface Reply {
   value: unknown
   payload?: Buffer

@@ -31,10 +31,12 @@ import {
   textOrEmpty,
   texts,
   trueOrAbsent,
+  unpackPath,
   withDefault,
   type Args,
   type Field,
 } from './fields.js'
+import { FILE_BATCH_CALLS } from './file-batches.js'
 import { FILLING_CALLS, paths } from './filling.js'
 import { HISTORY_CALLS } from './history.js'
 import { RECENT_CHANGES_CALLS } from './recent-changes.js'
@@ -464,14 +466,14 @@ export const OTHER_CALLS = {
   close: { access: 'read-folder', params: [handle] },
   watchEvents: { access: 'read-folder', params: [abortSignal], result: results.watchBatches },
 
-  makeFiles: {
-    access: 'owner',
-    changesTree: true,
-    // The handler checks the files against the payload.
-    params: [path, arg('files', { unpack: (files) => files }), arg('data', payload)],
-  },
+  ...FILE_BATCH_CALLS,
   renewFiles: { access: 'owner', params: [paths] },
-  digestFiles: { access: 'owner', params: [paths, abortSignal] },
+  digestFiles: {
+    access: 'read-folder',
+    params: [paths, abortSignal],
+    listedPaths: ({ paths: all }) =>
+      (Array.isArray(all) ? all : []).map((one) => ({ path: unpackPath(one), rule: { symlink: 'followed' } })),
+  },
   copy: {
     access: 'write-folder',
     params: [arg('from', followed), arg('to', followed), abortSignal],

@@ -7,9 +7,11 @@
  */
 import type { Socket } from 'node:net'
 import type { Dirent, DriveApi, DriveStatus, FileHandle, OnProgress, Path, Progress, Watch } from '../api.js'
+import type { FileBatches } from '../api/file-batches.js'
 import type { AlertsReport } from '../alerts/alert.js'
 import { packParams, type Call } from '../calls/call.js'
 import type { Outgoing } from '../calls/fields.js'
+import { FILE_BATCH_CALLS } from '../calls/file-batches.js'
 import { plain, type DirectoryBatch } from '../calls/results.js'
 import { CALLS, CONTROL_CALLS, DRIVE_CALLS, type CallName, type MethodsWith } from '../calls/table.js'
 import { socketPath } from '../config.js'
@@ -18,7 +20,7 @@ import { knob } from '../knobs.js'
 import type { LeaveOptions, MountRequest, UnmountAnswer } from './mounting.js'
 import { connect, type Connection } from './connection.js'
 import {
-  encodeFrame, FrameReader, MAX_BATCH_ENTRIES, MAX_CALLS, MAX_VALUE_BYTES, unpackError, type Frame, packFile,
+  encodeFrame, FrameReader, MAX_BATCH_ENTRIES, MAX_CALLS, MAX_VALUE_BYTES, unpackError, type Frame,
 } from './protocol.js'
 import { CALLS_VERSION, FIRST_WITH_RESTART, OlderDaemon } from './other-version.js'
 import type { HttpAnswer, HttpRequest } from './http-request.js'
@@ -30,7 +32,6 @@ import { RemoteFile } from './remote-file.js'
 import { RemoteWatches } from './remote-watches.js'
 import type { Digest, DigestsFiles } from '../transfer/digest.js'
 import type { Renewal } from '../transfer/renew.js'
-import type { SmallFile, TakesFiles } from '../transfer/small-files.js'
 import { compareProgram } from '../util/program.js'
 
 /** Small at first, so that `ls | head` is quick. */
@@ -47,12 +48,12 @@ interface Waiting {
 
 /** The methods that only forward a call. The class makes them from the call table. */
 type Forwarded = Exclude<MethodsWith<Call>, MethodsWith<{ access: 'process' }> | 'opendir' | 'open' | 'openKeptFile' | 'status' | 'watch'>
-export interface Client extends Pick<Required<DriveApi>, Forwarded> {}
+export interface Client extends Pick<Required<DriveApi>, Forwarded>, FileBatches {}
 
 /** What a client may do with a daemon of any version. These calls must never gain an argument. */
 export type AnyDaemon = Pick<Client, 'pid' | 'closed' | 'close' | 'stop' | 'restart' | 'mountpoints'>
 
-export class Client implements DriveApi, TakesFiles, DigestsFiles {
+export class Client implements DriveApi, DigestsFiles {
   /** The daemon's process id. */
   readonly pid: number
   /** Resolves when the connection has ended, for whatever reason. A daemon that stops ends it last, with its store free. */
@@ -116,7 +117,7 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
   // --- the drive ------------------------------------------------------------
 
   static {
-    for (const name of Object.keys(DRIVE_CALLS) as CallName[]) {
+    for (const name of Object.keys({ ...DRIVE_CALLS, ...FILE_BATCH_CALLS }) as CallName[]) {
       if (!CONTROL_CALLS.has(name) || name in this.prototype) continue
       const value = function (this: Client, ...params: unknown[]) { return this.#invoke(name, ...params) }
       Object.defineProperty(this.prototype, name, { value, writable: true, configurable: true })
@@ -159,19 +160,12 @@ export class Client implements DriveApi, TakesFiles, DigestsFiles {
     return this.#watches.add(this.#invoke('watch', path, options))
   }
 
-  async makeFiles(directory: Path, files: readonly SmallFile[]): Promise<boolean> {
-    // A node elsewhere lets tokens make files one by one.
-    if (this.#node !== undefined) return false
-    await this.#invoke('makeFiles', directory, files.map(packFile), Buffer.concat(files.map(({ data }) => data)))
-    return true
-  }
-
   async renewFiles(paths: Path[]): Promise<Renewal[] | undefined> {
     return this.#node === undefined ? this.#invoke('renewFiles', paths) : undefined
   }
 
-  async digestFiles(paths: Path[], signal: AbortSignal): Promise<Digest[] | undefined> {
-    return this.#node === undefined ? this.#invoke('digestFiles', paths, signal) : undefined
+  digestFiles(paths: Path[], signal: AbortSignal): Promise<Digest[]> {
+    return this.#invoke('digestFiles', paths, signal)
   }
 
   async status(): Promise<DriveStatus> {

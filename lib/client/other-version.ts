@@ -8,7 +8,7 @@ import { DfsError } from '../errors.js'
  * Sent in the greeting; daemons that omit it have version 0. Raise it for a new call, a new argument, or a new field
  * of a result that a client relies on.
  */
-export const CALLS_VERSION = 8
+export const CALLS_VERSION = 9
 export const FIRST_WITH_RESTART = 8
 
 /** The daemon's calls version is lower than this client's. `node` is the address of a remote node. */

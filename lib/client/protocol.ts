@@ -19,7 +19,6 @@
  */
 import { DfsError, fail, type DfsErrorCode, understood } from '../errors.js'
 import type { Progress } from '../api.js'
-import type { SmallFile } from '../transfer/small-files.js'
 
 export const PROTOCOL_VERSION = 1
 
@@ -122,30 +121,6 @@ function parseHeader(bytes: Buffer): Record<string, unknown> {
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw fail('EINVAL', 'not a frame: its header is not an object')
   return value as Record<string, unknown>
-}
-
-/** Name, mode, times, length, and the owner if it is to have one. */
-export type WireFile = [name: string, mode: number, atimeMs: number, mtimeMs: number, bytes: number, uid?: number, gid?: number]
-
-export function packFile({ name, mode, atimeMs, mtimeMs, data, owner }: SmallFile): WireFile {
-  const file: WireFile = [name.toString('latin1'), mode, atimeMs, mtimeMs, data.length]
-  if (owner) file.push(owner.uid, owner.gid)
-  return file
-}
-
-/** EINVAL if they are none, or do not have the bytes of `payload`. */
-export function unpackFiles(files: unknown, payload: Buffer): SmallFile[] {
-  let at = 0
-  const found = (Array.isArray(files) ? files : []).map((file: unknown): SmallFile => {
-    const [name, ...numbers] = (Array.isArray(file) ? file : []) as [string, ...number[]]
-    const isFile = typeof name === 'string' && (numbers.length === 4 || numbers.length === 6) && numbers.every((n) => Number.isFinite(n))
-    if (!isFile || !/^(?!\.{1,2}$)[^/\0]+$/.test(name) || !Number.isSafeInteger(numbers[3]) || numbers[3] < 0) throw fail('EINVAL', 'makeFiles: malformed file entry')
-    const [mode, atimeMs, mtimeMs, bytes, uid, gid] = numbers as [number, number, number, number, number?, number?]
-    const data = payload.subarray(at, (at += bytes))
-    return { name: Buffer.from(name, 'latin1'), mode, atimeMs, mtimeMs, data, ...(uid !== undefined && gid !== undefined && { owner: { uid, gid } }) }
-  })
-  if (at !== payload.length) throw fail('EINVAL', 'makeFiles: the file sizes do not match the payload')
-  return found
 }
 
 /** Of an error that is not a DfsError nothing is told but that it happened; the daemon's log has the rest. */

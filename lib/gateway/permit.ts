@@ -21,10 +21,12 @@ export async function permit(drive: DriveApi, scope: Grant, call: Call, args: Ar
   if (isWriting && !scope.mayWrite) throw fail('EACCES', 'the token is read-only')
   if (scope.folder === '/') return
   if (access.endsWith('drive')) return checkWhole(scope)
-  for (const [name, { path: rule }] of fieldsOf(call)) {
-    // A required path that is missing fails when the arguments are unpacked.
-    if (!rule || args[name] === undefined) continue
-    const path = absolute(unpackPath(args[name]))
+  // A required path that is missing fails when the arguments are unpacked.
+  const named = fieldsOf(call).flatMap(([name, { path: rule }]) =>
+    rule && args[name] !== undefined ? { path: unpackPath(args[name]), rule } : [],
+  )
+  for (const { path: given, rule } of [...named, ...(call.listedPaths?.(args) ?? [])]) {
+    const path = absolute(given)
     if (rule.reach === 'above' && isAbove(scope, path)) continue
     if (rule.reach === 'below' && path.equals(absolute(scope.folder))) {
       throw fail('EACCES', 'the token does not grant access to this path')

@@ -12,10 +12,10 @@ import { CONTROL_CALLS, OTHER_CALLS, type CallName, type Rows } from '../calls/t
 import type { DaemonSetup } from '../client/daemon-setup.js'
 import { SERVERS, type HttpAnswer, type HttpRequest } from '../client/http-request.js'
 import type { MountAnswer, LeaveOptions, MountRequest, UnmountAnswer } from '../client/mounting.js'
-import { allDataFrom, MAX_BATCH_ENTRIES, MAX_HANDLES, MAX_PAYLOAD_BYTES, unpackFiles } from '../client/protocol.js'
+import { allDataFrom, MAX_BATCH_ENTRIES, MAX_HANDLES, MAX_PAYLOAD_BYTES } from '../client/protocol.js'
 import { digestFiles } from '../transfer/digest.js'
+import { lstatFiles, makeFiles, placeFiles, readFiles } from '../transfer/file-batches.js'
 import { renewFiles } from '../transfer/renew.js'
-import { makeSmallFiles } from '../transfer/small-files.js'
 import { SessionWatches } from './session-watches.js'
 
 /** What the daemon itself offers beside its drive. */
@@ -206,7 +206,12 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
   async close(session, handle) {
     if (await session.release(handle)) await session.drive.told?.()
   },
-  makeFiles: ({ drive }, path, files, data) => makeSmallFiles(drive, path, unpackFiles(files, data)),
+  lstatFiles: ({ drive }, folder, names) => lstatFiles(drive, folder, names),
+  readFiles: ({ drive }, folder, files) => readFiles(drive, folder, files),
+  async makeFiles({ drive }, folder, files, options) {
+    for (const error of await makeFiles(drive, folder, files, options)) if (error) throw error
+  },
+  placeFiles: ({ drive }, from, to, files) => placeFiles(drive, from, to, files),
   renewFiles: ({ drive }, paths) => renewFiles(drive, paths),
   digestFiles: ({ drive }, paths, signal) => digestFiles(drive, paths, signal),
   temporary: (session, path) => session.temporary(path),

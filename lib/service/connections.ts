@@ -221,7 +221,7 @@ class Connection {
   }
 
   async #answer(id: number, { value, payload }: Reply): Promise<void> {
-    if (payload) return this.#send({ id, value: null }, payload)
+    if (payload) return this.#send({ id, value }, payload)
     const text = Buffer.from(JSON.stringify(value ?? null))
     if (text.length <= MAX_INLINE_VALUE_BYTES) return this.#send({ id, value: value ?? null })
     let offset = 0

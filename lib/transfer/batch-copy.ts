@@ -5,11 +5,13 @@
  * In a drive, folders are created under their real names instead. If two devices create the same folder while they are
  * apart, the merge yields one folder, but if they rename folders to the same name, it keeps both.
  */
-import type { Path, Stats } from '../api.js'
-import { fail, ifThere, isDfsError } from '../errors.js'
+import type { Path } from '../api.js'
+import { fail, isDfsError } from '../errors.js'
 import { ACL_ACCESS, ACL_DEFAULT, EMPTY_ACL } from '../tree/acl.js'
 import { TEMPORARY } from '../tree/system-folder.js'
+import { Batcher } from './batcher.js'
 import { nameOf, type Copier } from './copy.js'
+import { placeFiles } from './file-batches.js'
 import { HostFiles, join, type Files } from './host.js'
 import { skipOpenCopies } from './open-files.js'
 import { isMainOfUnit, isSkipped, keepUnitsWhole, skipFor, type Pair, type Unit } from './pairs.js'
@@ -17,6 +19,7 @@ import { forEachAtOnce } from './slots.js'
 import { beginReplacing } from './units.js'
 
 const AT_ONCE = 16
+const BATCHES_AT_ONCE = 4
 const OWNER_BITS = 0o700
 
 export interface Destination {
@@ -58,14 +61,11 @@ export class BatchCopy {
       const tops = pairs.filter(({ parent }) => !parent || !this.#built.has(parent))
       if (to instanceof HostFiles) skipOpenCopies(tops)
       if (this.#unit) await beginReplacing(this.#unit, pairs)
-      await eachPair(
-        tops.filter((pair) => !isMainOfUnit(pair)),
-        (pair) => this.#place(pair),
-      )
+      await this.#place(tops.filter((pair) => !isMainOfUnit(pair)))
       const mains = tops.filter(isMainOfUnit)
       // Without its main file, the next run recognizes a new copy as unfinished.
       keepUnitsWhole(mains.filter(({ there }) => !there))
-      await eachPair(mains, (pair) => this.#place(pair))
+      await this.#place(mains)
       this.#built.clear()
     } finally {
       for (const path of this.#temporaries.values()) await to.rm(path, { recursive: true, force: true }).catch(() => {})
@@ -145,16 +145,21 @@ export class BatchCopy {
     return this.#destination.to instanceof HostFiles && (stats.mode & OWNER_BITS) !== OWNER_BITS
   }
 
-  async #place(pair: Pair): Promise<void> {
-    const { to } = this.#destination
-    const versionOf = (stats: Stats | undefined): string => [stats?.type, stats?.size, stats?.mtimeMs].join()
-    if (versionOf(await ifThere(to.lstat(pair.to))) !== versionOf(pair.there))
-      throw fail('EEXIST', 'the destination has changed during the copy, or has a name that differs only in case')
-    const built = this.#built.get(pair)!
-    // Node has no rename that refuses to replace.
-    await (pair.there || to instanceof HostFiles
-      ? to.rename(built, pair.to)
-      : to.rename(built, pair.to, { noReplace: true }))
+  async #place(pairs: readonly Pair[]): Promise<void> {
+    const batcher = new Batcher<Pair>()
+    const due = pairs.filter((pair) => !isSkipped(pair))
+    const batches = [...due.map((pair) => batcher.add(pair, this.#built.get(pair)!, pair.to)), batcher.take()]
+    await forEachAtOnce(
+      batches.filter((batch) => batch !== undefined),
+      BATCHES_AT_ONCE,
+      async ({ from, to, members }) => {
+        const files = members.map(({ item, fromName }) => ({ name: fromName, over: item.there }))
+        const errors = await placeFiles(this.#destination.to, from, to, files).catch((error: unknown) =>
+          files.map(() => error),
+        )
+        for (const [i, error] of errors.entries()) if (error) skipFor(members[i].item, error)
+      },
+    )
   }
 
   #setAttributes(folders: readonly Pair[]): Promise<void> {

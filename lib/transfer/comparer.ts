@@ -38,7 +38,7 @@ export class Comparer {
     for (const group of inCalls(pairs)) {
       const paths = group.map(({ to }) => to)
       const [copies, sources] = await Promise.all([
-        Promise.resolve(drive.digestFiles?.(paths, signal)).then((all) => all ?? digestFiles(drive, paths, signal)),
+        drive.digestFiles?.(paths, signal) ?? digestFiles(drive, paths, signal),
         // The call has to be sent before this process begins to read.
         new Promise(setImmediate).then(() => this.#digestSources(group)),
       ])

@@ -16,23 +16,18 @@ import { fail, ifThere, isDfsError, type DfsErrorCode } from '../errors.js'
 import { ACL_ACCESS } from '../tree/acl.js'
 import { closedBy, closing, letsOwnerIn, modeForBoth } from '../tree/permissions.js'
 import { bytes as bytesOf } from '../vfs/paths.js'
-import { HostFiles, join, type Files } from './host.js'
+import { join, type Files } from './host.js'
 import { checkOwner, isEmpty, modeWith, permissionsAt, UNKNOWN_GID } from './private-copies.js'
-import { Group, Slots } from './slots.js'
-import { Gatherer, SMALL_FILE_BYTES } from './small-files.js'
+import { runsOf } from './runs.js'
+import { Scheduler, type Entry } from './scheduler.js'
+import { copySmallFiles, type Placement, type SmallFileRules } from './small-files.js'
 import { copyContent } from './sparse.js'
+import { isBeingBuilt } from './temporary.js'
+import { Turns } from './turns.js'
 
 const BLOCK_BYTES = 1024 * 1024
-const NOTHING = Buffer.alloc(0)
 /** A file system that has no such attributes, or no room for them (ext4 says ENOSPC of a block, not of the disk). */
 const REFUSED = new Set<DfsErrorCode>(['EOPNOTSUPP', 'EPERM', 'EACCES', 'EINVAL', 'E2BIG', 'ERANGE', 'ENOSPC'])
-/** Small files are copied side by side: each waits for its calls most of the time. */
-const SIDE_BY_SIDE = 24
-/** Directories, too, each with all that is in it: what a quorum decides takes as long for one as for many. */
-const TREES_SIDE_BY_SIDE = 8
-const SMALL_BYTES = 256 * 1024
-/** Files of the kernel say that they are empty. */
-const MIN_READ_BYTES = 1024
 /** Hard links are remembered within one tree: one entry each, about 100 bytes. */
 const MAX_LINKS = 1_000_000
 
@@ -62,6 +57,8 @@ export interface CopyOptions {
 /** `name`: the path by which it was asked for, whose last name the copy gets; `path` may be what a symlink of that name leads to. */
 export type Source = Path | { path: Path; name: Path }
 
+type Links = Map<string, Path>
+
 export interface CopyReport { files: number; directories: number; symlinks: number; bytes: number; skipped: number }
 
 export class Copier {
@@ -71,16 +68,13 @@ export class Copier {
   readonly #from: Files
   readonly #to: Files
   readonly #options: CopyOptions
-  /** Of the tree that is being built, or of the files that were put into one that was there: where an inode with several names was copied to. */
-  #links = new Map<string, Path>()
-  /** The name under which something is being built: a source that holds the target (a home folder with the drive in it) has it, too. */
-  #building: Buffer = Buffer.alloc(0)
+  /** Of the files that were put into a tree that was there: where an inode with several names was copied to. A new tree has its own. */
+  readonly #links: Links = new Map()
   /** The same of those that are being copied just now. */
   readonly #copying = new Map<string, Promise<void>>()
-  readonly #slots = new Slots(SIDE_BY_SIDE)
-  readonly #trees = new Slots(TREES_SIDE_BY_SIDE)
-  /** What the copy of a directory has failed with: those beside it end, too. */
-  #failure: { error: unknown } | undefined
+  readonly #turns = new Turns()
+  readonly #scheduler = new Scheduler()
+  readonly #rules: SmallFileRules
   #isLossTold = false
   #isPrivacyTold = false
 
@@ -88,6 +82,10 @@ export class Copier {
     this.#from = from
     this.#to = to
     this.#options = options
+    this.#rules = {
+      from, to, keepOwners: options.keepOwners, keepsXattr: options.keepsXattr, modeOf: this.modeOf.bind(this), over: this.over.bind(this),
+      check: () => this.#check(), onCopied: (source, bytes) => this.countAsDone(source, bytes),
+    }
   }
 
   /**
@@ -96,13 +94,19 @@ export class Copier {
    * sources have no directory to go to, EINTR when interrupted.
    */
   async copy(sources: Source[], target: Path): Promise<CopyReport> {
+    for await (const run of runsOf(this.#named(sources, target))) {
+      await (run.length > 1 ? this.#merge(run) : this.#one(run[0]!.source, run[0]!.stats, run[0]!.to))
+      for (const { to } of run) this.places.push(to)
+    }
+    return this.report
+  }
+
+  async *#named(sources: Source[], target: Path): AsyncGenerator<Entry> {
     for (const { source, to } of await destinations(this.#from, this.#to, sources, target)) {
       const stats = this.#options.isRecursive ? await this.#from.lstat(source) : await this.#from.stat(source)
       if (stats.type === 'directory' && !this.#options.isRecursive) throw fail('EISDIR', `${source.toString()} is a folder; use -r to copy it`)
-      await this.#one(source, stats, to)
-      this.places.push(to)
+      yield { source, stats, to }
     }
-    return this.report
   }
 
   /** Copies a stream to the file `target`, replacing it. */
@@ -129,27 +133,16 @@ export class Copier {
   }
 
   /** Copies files and symlinks into a temporary folder, each under the last name of its `to`. Hard links are not kept. */
-  async copyEach<T extends { source: Path; stats: Stats; to: Path }>(files: readonly T[], folder: Path, onError: (file: T, error: unknown) => void): Promise<void> {
-    const sideBySide = new Group(this.#slots)
-    const gatherer = this.#to instanceof HostFiles ? undefined : new Gatherer(this.#to, folder)
-    const copy = async (file: T): Promise<void> => {
-      const name = nameOf(file.to)
-      try {
-        if (!(await this.#gather(gatherer, file.source, name, file.stats))) await this.#make(file.source, { ...file.stats, nlink: 1 }, join(folder, name))
-      } catch (error) {
-        if (gatherer?.hasFailed) throw error
-        // A file system that ignores case has another file there.
-        if (!isDfsError(error, 'EEXIST')) await this.#to.rm(join(folder, name), { force: true }).catch(() => {})
-        onError(file, error)
-      }
+  async copyEach<T extends Entry>(files: readonly T[], folder: Path, onError: (file: T, error: unknown) => void): Promise<void> {
+    const entries = files.map((file) => ({ file, source: file.source, stats: { ...file.stats, nlink: 1 }, to: join(folder, nameOf(file.to)) }))
+    const onFailed = async ({ file, to }: (typeof entries)[number], error: unknown): Promise<void> => {
+      // A file system that ignores case has another file there.
+      if (!isDfsError(error, 'EEXIST')) await this.#to.rm(to, { force: true }).catch(() => {})
+      onError(file, error)
     }
-    try {
-      for (const file of files) await (file.stats.size >= SMALL_BYTES ? copy(file) : sideBySide.start(() => copy(file)))
-    } finally {
-      await sideBySide.settled()
-    }
-    sideBySide.check()
-    await gatherer?.take()?.()
+    await this.#all(entries, {
+      replaces: false, onFailed, alone: (entry) => this.#make(entry.source, entry.stats, entry.to).catch((error: unknown) => onFailed(entry, error)),
+    })
   }
 
   /** Advances the progress by a file that needs no copy. */
@@ -208,19 +201,9 @@ export class Copier {
       if (key && this.#links.has(key)) this.#links.set(key, to)
       return
     }
-    if (!there) {
-      const links = this.#links
-      this.#links = new Map()
-      try {
-        return await this.#throughTemporary(to, (temporary) => this.#make(source, stats, temporary))
-      } finally {
-        this.#links = links
-      }
-    }
+    if (!there) return this.#throughTemporary(to, (temporary) => this.#make(source, stats, temporary, new Map()))
     if (there.type !== 'directory') throw fail('ENOTDIR', `${to.toString()} already exists and is not a folder; remove it first`)
-    for await (const entry of this.#from.opendir(source)) {
-      await this.#one(join(source, checked(entry.name, source)), entry.stats, join(to, entry.name))
-    }
+    await this.#merge(this.#entries(source, to))
     // Bits that are not copied stay as they are, such as set-group-id on a shared folder.
     const ownBits = there.mode & 0o7777 & ~this.#options.modeMask
     await this.copyAttributes(source, stats, to, ownBits).catch((error: unknown) => {
@@ -241,14 +224,14 @@ export class Copier {
   }
 
   /** At a path that does not exist. False if it is of a kind that cannot be copied. */
-  async #make(source: Path, stats: Stats & { dev?: number }, to: Path): Promise<boolean> {
+  async #make(source: Path, stats: Stats & { dev?: number }, to: Path, links = this.#links): Promise<boolean> {
     this.#check()
     switch (stats.type) {
-      case 'directory': await this.#directory(source, to); break
+      case 'directory': await this.#directory(source, to, links); break
       case 'file': {
         const key = linkKey(stats)
         for (let made = key && this.#copying.get(key); made; made = this.#copying.get(key!)) await made
-        const first = key && this.#links.get(key)
+        const first = key && links.get(key)
         if (first) {
           await this.#to.link(first, to)
           this.report.files++
@@ -257,7 +240,7 @@ export class Copier {
         const made = this.#file(source, to, stats.size).then(() => {
           if (!key) return
           this.#copying.delete(key)
-          if (this.#links.size < MAX_LINKS) this.#links.set(key, to)
+          if (links.size < MAX_LINKS) links.set(key, to)
         })
         if (key) this.#copying.set(key, made.catch(() => { this.#copying.delete(key) }))
         await made
@@ -305,61 +288,25 @@ export class Copier {
     return lostAcl
   }
 
-  async #directory(source: Path, to: Path): Promise<void> {
+  async #directory(source: Path, to: Path, links: Links): Promise<void> {
     await this.#to.mkdir(to, { mode: 0o700 })
-    const sideBySide = new Group(this.#slots)
-    const trees = new Group(this.#trees)
-    const gatherer = this.#to instanceof HostFiles ? undefined : new Gatherer(this.#to, to)
-    try {
-      for await (const { name, stats } of this.#from.opendir(source)) {
-        if (name.equals(this.#building)) continue
-        const path = join(source, checked(name, source))
-        const copy = (): Promise<unknown> => this.#make(path, stats, join(to, name))
-        // Else this one would wait for directories that wait for it.
-        if (stats.type === 'directory' && this.#trees.hasRoom) await trees.start(() => copy().catch((error: unknown) => {
-          this.#failure ??= { error }
-          throw error
-        }))
-        else if (stats.type === 'directory' || stats.size >= SMALL_BYTES || linkKey(stats)) await copy()
-        else await sideBySide.start(async () => ((await this.#gather(gatherer, path, name, stats)) ? undefined : copy()))
-      }
-    } finally {
-      // Nothing may be made any more when what is half is removed.
-      await sideBySide.settled()
-      await trees.settled()
-    }
-    sideBySide.check()
-    trees.check()
-    await gatherer?.take()?.()
+    await this.#all(this.#entries(source, to), { replaces: false, alone: (entry) => this.#make(entry.source, entry.stats, entry.to, links) })
     this.report.directories++
   }
 
-  /** Leaves a small file to be made with others. False if it needs more than that. */
-  async #gather(gatherer: Gatherer | undefined, source: Path, name: Buffer, stats: Stats): Promise<boolean> {
-    this.#check()
-    if (!gatherer || stats.type !== 'file' || stats.size > SMALL_FILE_BYTES) return false
-    if (stats.hasXattrs !== false && (await this.#from.listXattrs(source)).some((xattr) => this.#options.keepsXattr(xattr.toString('latin1')))) return false
-    const data = await this.#small(source, stats.size)
-    if (!data) return false
-    const { keepOwners } = this.#options
-    const { uid, gid, atimeMs, mtimeMs } = stats
-    const isTime = gatherer.add({ name, mode: this.modeOf(stats), atimeMs, mtimeMs, data, ...(keepOwners && { owner: { uid, gid } }) })
-    this.report.files++
-    this.#count(data.length, source)
-    await isTime?.()
-    return true
+  /** Copies into a folder that exists. The names of a file take turns, because each is linked to the one before it. */
+  #merge(entries: AsyncIterable<Entry> | Entry[]): Promise<void> {
+    return this.#all(entries, { replaces: true, alone: ({ source, stats, to }) => this.#turns.run(linkKey(stats), () => this.#one(source, stats, to)) })
   }
 
-  /** What is in a file; undefined if that is more than it seemed. */
-  async #small(source: Path, size: number): Promise<Buffer | undefined> {
-    if (size === 0 && this.#from instanceof HostFiles && this.#from.isEmpty(source)) return NOTHING
-    const file = await this.#from.open(source, 'r')
-    try {
-      const length = Math.max(size, MIN_READ_BYTES) + 1
-      const data = await file.read(0, length)
-      return data.length === length ? undefined : data
-    } finally {
-      await file.close()
+  #all<T extends Entry>(entries: AsyncIterable<T> | T[], placement: Placement<T>): Promise<void> {
+    return this.#scheduler.run(entries, { alone: placement.alone, together: (batch) => copySmallFiles(this.#rules, batch, placement) })
+  }
+
+  async *#entries(source: Path, to: Path): AsyncGenerator<Entry> {
+    for await (const { name, stats } of this.#from.opendir(source)) {
+      // A source that holds the target (a home folder with the drive in it) has our own temporaries, too.
+      if (!isBeingBuilt(name)) yield { source: join(source, checked(name, source)), stats, to: join(to, name) }
     }
   }
 
@@ -384,7 +331,6 @@ export class Copier {
 
   async #throughTemporary(to: Path, make: (temporary: Path) => Promise<boolean | void>): Promise<void> {
     const temporary = await this.#to.temporary(withoutSlashes(to))
-    this.#building = nameOf(temporary)
     try {
       if ((await make(temporary)) === false) return
       this.#check()
@@ -397,7 +343,7 @@ export class Copier {
 
   #check(): void {
     if (this.#options.signal.aborted) throw fail('EINTR', 'interrupted; partly copied files and folders were removed')
-    if (this.#failure) throw this.#failure.error
+    this.#scheduler.check()
   }
 
   #count(bytes: number, path: Path): void {

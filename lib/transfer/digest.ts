@@ -12,9 +12,9 @@ const FILES_AT_ONCE = 8
 /** Null if the file cannot be read. */
 export type Digest = string | null
 
-/** A daemon reads its files itself, so that their contents need not be sent. Undefined if it lacks the call. */
+/** A daemon reads its files itself, so that their contents need not be sent. */
 export interface DigestsFiles {
-  digestFiles(paths: Path[], signal: AbortSignal): Promise<Digest[] | undefined>
+  digestFiles(paths: Path[], signal: AbortSignal): Promise<Digest[]>
 }
 
 export async function digestFiles(

@@ -5,17 +5,19 @@
 import { closeSync, constants, lstatSync, openSync, readdirSync, readSync, type Stats as NodeStats } from 'node:fs'
 import * as fs from 'node:fs/promises'
 import type { DataRange, Dirent, DriveApi, FileHandle, FileType, Path, Stats } from '../api.js'
+import type { FileBatches } from '../api/file-batches.js'
 import { fail, ifThere, isDfsError, type DfsErrorCode } from '../errors.js'
 import { seekData } from '../util/seek-data.js'
 import { beside, bytes as bytesOf } from '../vfs/paths.js'
-import { clearDead, ourselves, temporaryName } from './temporary.js'
+import { Pace } from './pace.js'
+import { clearDead, ourselves, temporaryName, type Builder } from './temporary.js'
 
 /** A disk or a server had to be asked: the next ones are asked for side by side, by other threads. */
 const SLOW_MS = 1
 const AFTER_SLOW = 64
 
 /** What copying needs of either side. `dev` tells file systems apart: an inode number alone does not name a file of the machine. */
-export interface Files extends Pick<DriveApi, 'opendir' | 'open' | 'mkdir' | 'rm' | 'rename' | 'link' | 'symlink' | 'readlink' | 'chmod' | 'chown' | 'utimes' | 'listXattrs' | 'getXattr' | 'setXattr' | 'temporary'> {
+export interface Files extends Pick<DriveApi, 'opendir' | 'open' | 'mkdir' | 'rm' | 'rename' | 'link' | 'symlink' | 'readlink' | 'chmod' | 'chown' | 'utimes' | 'listXattrs' | 'getXattr' | 'setXattr' | 'temporary'>, Partial<FileBatches> {
   stat(path: Path): Promise<Stats & { dev?: number }>
   lstat(path: Path): Promise<Stats & { dev?: number }>
 }
@@ -34,9 +36,11 @@ export interface HostXattrs {
 }
 
 export class HostFiles implements Files {
+  readonly pace = new Pace()
   readonly #xattrs: HostXattrs | undefined
   /** Directories where dead copies' leavings were looked for. */
   readonly #cleared = new Set<string>()
+  #builder: Builder | undefined
 
   /** Without `xattrs` files have none, and take none. */
   constructor(xattrs?: HostXattrs) {
@@ -61,7 +65,7 @@ export class HostFiles implements Files {
       if (found.length > 0) slow = 0
       else {
         const startMs = performance.now()
-        found.push(this.#lstatNow(join(path, names[at]!)))
+        found.push(this.lstatNow(join(path, names[at]!)))
         slow = performance.now() - startMs > SLOW_MS ? slow + 1 : 0
       }
       for (const stats of found) {
@@ -72,7 +76,7 @@ export class HostFiles implements Files {
     }
   }
 
-  #lstatNow(path: Path): Stats | undefined {
+  lstatNow(path: Path): Stats | undefined {
     try {
       return namedNow(path, (full) => statsOf(lstatSync(full)))
     } catch (error) {
@@ -85,14 +89,9 @@ export class HostFiles implements Files {
   entriesNow(path: Path): Dirent[] {
     const names = namedNow(path, (full) => readdirSync(full, { encoding: 'buffer' }))
     return names.flatMap((name) => {
-      const stats = this.#lstatNow(join(path, name))
+      const stats = this.lstatNow(join(path, name))
       return stats ? [{ name, ino: stats.ino, type: stats.type, stats }] : []
     })
-  }
-
-  /** Whether a file is as empty as its size says: those of the kernel are not. */
-  isEmpty(path: Path): boolean {
-    return this.readNow(path, 0) !== undefined
   }
 
   /** The content of a small file, without waiting for another thread. Undefined unless it has `size` bytes. */
@@ -189,7 +188,7 @@ export class HostFiles implements Files {
 
   /** Beside `path`; what dead copies have left there is removed. */
   async temporary(path: Path): Promise<Path> {
-    const temporary = beside(path, Buffer.from(temporaryName(ourselves())))
+    const temporary = beside(path, Buffer.from(temporaryName(this.#builder ??= ourselves())))
     const slash = temporary.lastIndexOf(47)
     const directory = slash < 0 ? Buffer.from('.') : temporary.subarray(0, Math.max(1, slash))
     const key = directory.toString('latin1')
@@ -288,7 +287,7 @@ async function named<T>(path: Path, action: () => Promise<T>): Promise<T> {
   }
 }
 
-function namedNow<T>(path: Path, action: (path: Path) => T): T {
+export function namedNow<T>(path: Path, action: (path: Path) => T): T {
   try {
     return action(path)
   } catch (error) {

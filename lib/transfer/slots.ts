@@ -2,24 +2,29 @@
 export class Slots {
   readonly #most: number
   readonly #running = new Set<Promise<void>>()
+  #taken = 0
 
   constructor(most: number) {
     this.#most = most
   }
 
   get hasRoom(): boolean {
-    return this.#running.size < this.#most
+    return this.#taken < this.#most
   }
 
-  /** Resolves when a task may start. */
-  async free(): Promise<void> {
-    while (this.#running.size >= this.#most) await Promise.race(this.#running)
+  /** Resolves when a running task has ended. */
+  async anyEnded(): Promise<void> {
+    await Promise.race(this.#running)
   }
 
   /** `piece` must never reject. */
-  take(piece: Promise<void>): void {
-    const running = piece.then(() => void this.#running.delete(running))
+  take(piece: Promise<void>, slots: number): void {
+    const running = piece.then(() => {
+      this.#running.delete(running)
+      this.#taken -= slots
+    })
     this.#running.add(running)
+    this.#taken += slots
   }
 }
 
@@ -34,15 +39,15 @@ export class Group {
   }
 
   /** Resolves when the task has started. Throws the error of an earlier task that has failed. */
-  async start(work: () => Promise<unknown>): Promise<void> {
-    await this.#slots.free()
+  async start(work: () => Promise<unknown>, slots = 1): Promise<void> {
+    while (!this.#slots.hasRoom) await this.#slots.anyEnded()
     this.check()
     const piece = work().then(
       () => {},
       (error: unknown) => void (this.#failure ??= { error }),
     )
     this.#own.push(piece)
-    this.#slots.take(piece)
+    this.#slots.take(piece, slots)
   }
 
   /** Resolves when all tasks have succeeded or failed. */

@@ -1,107 +1,83 @@
-/**
- * Creates small files in batches. The cost of a small file is mostly that of its calls, especially through a daemon.
- * `Client.makeFiles` sends a batch in one call, and a drive that is open in this process uses the ordinary calls.
- */
-import type { DriveApi, Path } from '../api.js'
-import { join } from './host.js'
+/** Copies a batch of small files, with one call for reading them and one for creating them. */
+import type { Path, Stats } from '../api.js'
+import type { SmallFile } from '../api/file-batches.js'
+import { turn } from '../clock.js'
+import type { DfsError } from '../errors.js'
+import type { Batch, Member } from './batcher.js'
+import { lstatFiles, makeFiles, readFiles } from './file-batches.js'
+import type { Files } from './host.js'
+import { FILES_PER_SLOT, type Entry } from './scheduler.js'
+import { forEachAtOnce } from './slots.js'
 
-/** Larger files are better copied with their own calls. */
-export const SMALL_FILE_BYTES = 32 * 1024
-/** Limits of one call. They keep it below the message size limit (client/protocol.ts), whatever the names contain. */
-const MAX_BATCH_BYTES = 192 * 1024
-const MAX_BATCH_FILES = 128
-const MAX_BATCH_NAME_BYTES = 8 * 1024
-
-type Makes = Pick<DriveApi, 'open' | 'chown' | 'chmod' | 'utimes'>
-
-export interface SmallFile {
-  name: Buffer
-  /** Includes the setuid, setgid and sticky bits. */
-  mode: number
-  atimeMs: number
-  mtimeMs: number
-  /** Defaults to the owner that a new file gets. */
-  owner?: { uid: number; gid: number }
-  data: Buffer
+/** What a batch needs from the `Copier`, whose rules also apply to single files. */
+export interface SmallFileRules {
+  from: Files
+  to: Files
+  keepOwners: boolean
+  keepsXattr(name: string): boolean
+  modeOf(stats: Stats): number
+  over(source: Path, stats: Stats, to: Path, there: Stats | undefined): Promise<Stats>
+  /** Throws if the copy has to stop. */
+  check(): void
+  onCopied(source: Path, bytes: number): void
 }
 
-/** A target that accepts batches of small files. A remote node does not. */
-export interface TakesFiles {
-  /** Returns false, without creating anything, if the target does not support the call. */
-  makeFiles(directory: Path, files: readonly SmallFile[]): Promise<boolean>
+export interface Placement<T> {
+  /** Whether the destination folder is in use. Otherwise it is still being built, and the names are free. */
+  replaces: boolean
+  /** Copies a file that a batch cannot carry, or that could not be read. This also reports the reason. */
+  alone(entry: T): Promise<unknown>
+  /** By default, the error is thrown. */
+  onFailed?(entry: T, error: DfsError): Promise<void>
 }
 
-/**
- * Creates files whose names are free in `directory`. They are created concurrently, so that a drive that must ask other
- * devices first can ask for all of them together. Throws the errors of the drive's calls, after every file has finished
- * or failed.
- */
-export async function makeSmallFiles(drive: Makes, directory: Path, files: readonly SmallFile[]): Promise<void> {
-  const made = await Promise.allSettled(files.map((file) => makeSmallFile(drive, directory, file)))
-  for (const one of made) if (one.status === 'rejected') throw one.reason
-}
-
-async function makeSmallFile(
-  drive: Makes,
-  directory: Path,
-  { name, mode, atimeMs, mtimeMs, owner, data }: SmallFile,
+export async function copySmallFiles<T extends Entry>(
+  rules: SmallFileRules,
+  batch: Batch<T>,
+  { replaces, alone, onFailed }: Placement<T>,
 ): Promise<void> {
-  const path = join(directory, name)
-  const file = await drive.open(path, 'wx', mode & 0o777)
-  let isOwners = true
-  try {
-    if (data.length > 0) await file.write(0, data)
-    if (owner) {
-      const { uid, gid } = await file.stat()
-      isOwners = uid === owner.uid && gid === owner.gid
-    }
-  } finally {
-    await file.close()
+  // The calls of a batch may all be synchronous, and signals and timers need the event loop.
+  await turn()
+  rules.check()
+  const files = await prepare(rules, batch, replaces)
+  rules.check()
+  const outcomes = files.size > 0 ? await makeFiles(rules.to, batch.to, [...files.values()], { replaces }) : []
+  for (const [i, [entry, { data }]] of [...files].entries()) {
+    const error = outcomes[i]
+    if (!error) rules.onCopied(entry.source, data.length)
+    else if (onFailed) await onFailed(entry, error)
+    else throw error
   }
-  if (!isOwners) await drive.chown(path, owner!.uid, owner!.gid)
-  // After chown, which clears these bits.
-  if (mode & 0o7000) await drive.chmod(path, mode)
-  await drive.utimes(path, atimeMs, mtimeMs)
+  const others = batch.members.map(({ item }) => item).filter((entry) => !files.has(entry))
+  await forEachAtOnce(others, FILES_PER_SLOT, alone)
 }
 
-/** Collects the small files of a directory that is being created. */
-export class Gatherer {
-  readonly #to: Makes & Partial<TakesFiles>
-  readonly #directory: Path
-  /** A batch could not be created, so any of its files may be missing. */
-  hasFailed = false
-  #files: SmallFile[] = []
-  #bytes = 0
-  #nameBytes = 0
-
-  constructor(to: Makes & Partial<TakesFiles>, directory: Path) {
-    this.#to = to
-    this.#directory = directory
+/** Reads the files that need nothing but their contents, owner, mode and times. */
+async function prepare<T extends Entry>(
+  rules: SmallFileRules,
+  batch: Batch<T>,
+  replaces: boolean,
+): Promise<Map<T, SmallFile>> {
+  const isPlain = await Promise.all(batch.members.map(({ item }) => lacksXattrs(rules, item)))
+  const members = batch.members.filter((_, i) => isPlain[i])
+  if (members.length === 0) return new Map()
+  const wanted = members.map(({ item, fromName }) => ({ name: fromName, size: item.stats.size }))
+  const names = members.map(({ toName }) => toName)
+  const contents = await readFiles(rules.from, batch.from, wanted)
+  const existing = replaces ? await lstatFiles(rules.to, batch.to, names) : []
+  const fileOf = async ({ item, toName: name }: Member<T>, i: number): Promise<[T, SmallFile][]> => {
+    const [data, there] = [contents[i], existing.at(i)]
+    if (!data || there?.type === 'directory') return []
+    const stats = await rules.over(item.source, item.stats, item.to, there)
+    const { uid, gid, atimeMs, mtimeMs } = stats
+    const file = { name, mode: rules.modeOf(stats), atimeMs, mtimeMs, data }
+    return [[item, rules.keepOwners ? { ...file, owner: { uid, gid } } : file]]
   }
+  return new Map((await Promise.all(members.map(fileOf))).flat())
+}
 
-  /** Adds a file. If the batch is full, returns a function that creates its files. */
-  add(file: SmallFile): (() => Promise<void>) | undefined {
-    this.#files.push(file)
-    this.#bytes += file.data.length
-    this.#nameBytes += file.name.length
-    const isFull =
-      this.#files.length >= MAX_BATCH_FILES || this.#bytes > MAX_BATCH_BYTES || this.#nameBytes > MAX_BATCH_NAME_BYTES
-    return isFull ? this.take() : undefined
-  }
-
-  take(): (() => Promise<void>) | undefined {
-    const files = this.#files
-    this.#files = []
-    this.#bytes = this.#nameBytes = 0
-    if (files.length === 0) return undefined
-    return async () => {
-      try {
-        const isMade = await this.#to.makeFiles?.(this.#directory, files)
-        if (!isMade) await makeSmallFiles(this.#to, this.#directory, files)
-      } catch (error) {
-        this.hasFailed = true
-        throw error
-      }
-    }
-  }
+async function lacksXattrs({ from, keepsXattr }: SmallFileRules, { source, stats }: Entry): Promise<boolean> {
+  if (stats.hasXattrs === false) return true
+  const names = await from.listXattrs(source).catch(() => undefined)
+  return names !== undefined && !names.some((name) => keepsXattr(name.toString('latin1')))
 }

@@ -40,6 +40,12 @@ export function temporaryName(builder: Builder | undefined): string {
   return `${TEMPORARY}${machine}-${boot}-${namespace}-${pid}-${start}-${random}`
 }
 
+/** Whether a name is one that a copy has made up, here or in a drive. */
+export function isBeingBuilt(name: Buffer): boolean {
+  const text = name.toString('latin1')
+  return FORM.test(text) || /^\.dfs-copy-[0-9a-f]{16}$/.test(text)
+}
+
 /** Whether who built under this name can be no more; `isLocal`: the disk is this machine's alone. */
 export function isDead(name: string, us: Builder, isLocal: boolean): boolean {
   const [, machine, boot, namespace, pid, start] = FORM.exec(name) ?? []

@@ -147,8 +147,7 @@ test('each kind of token is allowed the same calls, over /control and over REST'
     const { secret } = createToken(node.access, options)
     const client = await Client.connectNode({ url: `http://${node.server.address}`, token: secret })
     t.teardown(() => client.close())
-    // The client never sends makeFiles to another machine.
-    for (const [name, sample] of Object.entries(SAMPLES).filter(([name]) => name !== 'makeFiles')) {
+    for (const [name, sample] of Object.entries(SAMPLES)) {
       const isRefused = async (path: string) => (await codeOf(() => sample(client, path))) === 'EACCES'
       await judge(`control ${name}`, kind, sample.length > 1, isRefused)
     }
@@ -165,7 +164,8 @@ test('a drive that is confined to a folder checks the paths of each call again',
   const { drive } = await stubbedNode(t)
   const confined = scopedTo(drive, { folder: '/in' }) as Client
   for (const [name, sample] of Object.entries(SAMPLES)) {
-    if (sample.length < 2 || name === 'makeFiles') continue
+    // Batches are not methods of a drive. file-batches.test.ts confines them.
+    if (sample.length < 2 || /^(lstat|read|make|place|digest)Files/.test(name)) continue
     for (const path of ['/out', '/in/link/below']) t.is(await codeOf(() => sample(confined, path)), 'EACCES', name)
   }
 })

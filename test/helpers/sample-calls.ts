@@ -1,4 +1,5 @@
 /** One sample of each API call, and a drive that answers them all without doing anything. */
+import { FILE_BATCH_CALLS } from '../../lib/calls/file-batches.js'
 import type { Client } from '../../lib/client/client.js'
 
 /** Not valid UTF-8, to expose encoding errors. */
@@ -24,6 +25,16 @@ export const SAMPLES: Record<string, (client: Client, path: string) => Promise<u
   truncate: async (c, path) => (await c.open(path)).truncate(5),
   fsync: async (c, path) => (await c.open(path)).sync({ acks: 'mounts', timeoutMs: 5 }),
   makeFiles: (c, path) => c.makeFiles(path, [{ name: NAME, mode: 0o644, atimeMs: 1, mtimeMs: 2, data: ODD }]),
+  'makeFiles that replace': (c, path) =>
+    c.makeFiles(path, [{ name: NAME, mode: 0o644, atimeMs: 1, mtimeMs: 2, data: ODD, owner: { uid: 1, gid: 2 } }], {
+      replaces: true,
+    }),
+  lstatFiles: (c, path) => c.lstatFiles(path, [NAME]),
+  readFiles: (c, path) => c.readFiles(path, [{ name: NAME, size: ODD.length }]),
+  'placeFiles from': (c, path) =>
+    c.placeFiles(path, '/in/other', [{ name: NAME, over: { type: 'directory', size: 0, mtimeMs: 1 } }]),
+  'placeFiles to': (c, path) => c.placeFiles('/in/other', path, [{ name: NAME }]),
+  digestFiles: (c, path) => c.digestFiles(['/in/other', path], signal),
   mkdir: (c, path) => c.mkdir(path, { mode: 0o700 }),
   rm: (c, path) => c.rm(path, { force: true, isEmptyDirectory: true }),
   'rename from': (c, path) => c.rename(path, ODD),
@@ -242,7 +253,7 @@ export function answering<T extends object>(onCall: (name: string, params: unkno
   const self: T = new Proxy({} as T, {
     get(_, name: string) {
       if (name === 'drive') return self
-      if (['then', 'ready', 'permit'].includes(name)) return undefined
+      if (['then', 'ready', 'permit'].includes(name) || name in FILE_BATCH_CALLS) return undefined
       return (...params: unknown[]) => {
         onCall(name, params)
         return name === 'opendir'

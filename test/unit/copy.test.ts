@@ -11,7 +11,6 @@ import { Drive } from '../../lib/drive.js'
 import { fail } from '../../lib/errors.js'
 import { formatProgress } from '../../bin/output.js'
 import { readFile } from '../../lib/client/index.js'
-import { packFile, unpackFiles } from '../../lib/client/protocol.js'
 import { measure, progressOf } from '../../lib/transfer/measure.js'
 import { Copier, type CopyOptions } from '../../lib/transfer/copy.js'
 import { dataRanges } from '../../lib/transfer/sparse.js'
@@ -90,28 +89,6 @@ test('many small files go in together, each as it was', async (t) => {
     if (stats.size !== was.size || stats.mode !== was.mode || stats.mtimeMs !== was.mtimeMs || stats.uid !== was.uid) t.fail(name.toString())
   }
   t.alike(await readFile(drive, `/all/19${'n'.repeat(240)}`), readFileSync(join(from, `19${'n'.repeat(240)}`)))
-
-  // A remote node takes them one by one.
-  let asked = 0
-  const older = new Proxy(drive, {
-    get(target, name) {
-      if (name === 'makeFiles') return async () => { asked++; return false }
-      const value: unknown = Reflect.get(target, name, target)
-      return typeof value === 'function' ? value.bind(target) as unknown : value
-    },
-  })
-  const copier = new Copier(new HostFiles(native()), older, { isRecursive: true, keepOwners: false, modeMask: 0o7777, signal: new AbortController().signal, onProgress() {}, onSkip() {}, keepsXattr: () => true, onXattrsLost() {} })
-  t.is((await copier.copy([from], '/older')).files, 325)
-  t.ok(asked >= 3)
-  t.is((await names(drive, '/older')).length, 325)
-})
-
-test('the message that carries small files is checked', async (t) => {
-  const file = { name: Buffer.from([0x61, 0xff]), mode: 0o640, atimeMs: -1.5, mtimeMs: 2, data: Buffer.from('ab') }
-  const both = [file, { ...file, name: Buffer.from('b'), owner: { uid: 1, gid: 2 }, data: Buffer.alloc(0) }]
-  t.alike(unpackFiles(JSON.parse(JSON.stringify(both.map(packFile))), Buffer.from('ab')), both)
-  const bad = [['..', 1, 1, 1, 0], ['a/b', 1, 1, 1, 0], ['', 1, 1, 1, 0], ['a', 1, 1, 1, -1], ['a', 1, 1, 1, 5], ['a', 1, 1], ['a', 1, 1, 1, 0, 5], 'a', null]
-  for (const one of bad) t.is(await codeOf(() => unpackFiles([one], Buffer.alloc(0))), 'EINVAL', JSON.stringify(one))
 })
 
 test('progress: of the whole once that is known, with what is left', async (t) => {
@@ -328,6 +305,12 @@ test('what one folder fails with ends the copies of those beside it', async (t) 
       if (path.toString().endsWith('damaged/file')) throw fail('EIO', 'a damaged disk')
       opened++
       return super.open(path, flags, mode)
+    }
+
+    override readNow(path: Path, size: number): Buffer | undefined {
+      if (path.toString().endsWith('damaged/file')) throw fail('EIO', 'a damaged disk')
+      opened++
+      return super.readNow(path, size)
     }
   }
   const copier = new Copier(new Disk(), drive, {
