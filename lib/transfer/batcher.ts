@@ -18,11 +18,11 @@ export interface Batch<T> {
   from: Buffer
   to: Buffer
   members: Member<T>[]
+  bytes: number
 }
 
 export class Batcher<T> {
   #batch: Batch<T> | undefined
-  #bytes = 0
   #nameBytes = 0
 
   /** `size` is the content that the call has to carry. Returns the previous batch if the item does not fit into it. */
@@ -33,12 +33,12 @@ export class Batcher<T> {
       this.#batch?.from.equals(from) &&
       this.#batch.to.equals(to) &&
       this.#batch.members.length < BATCH.files &&
-      this.#bytes + size <= BATCH.bytes &&
+      this.#batch.bytes + size <= BATCH.bytes &&
       this.#nameBytes + nameBytes <= BATCH.nameBytes
     const previous = fits ? undefined : this.take()
-    this.#batch ??= { from, to, members: [] }
+    this.#batch ??= { from, to, members: [], bytes: 0 }
     this.#batch.members.push({ item, fromName, toName })
-    this.#bytes += size
+    this.#batch.bytes += size
     this.#nameBytes += nameBytes
     return previous
   }
@@ -46,7 +46,7 @@ export class Batcher<T> {
   take(): Batch<T> | undefined {
     const batch = this.#batch
     this.#batch = undefined
-    this.#bytes = this.#nameBytes = 0
+    this.#nameBytes = 0
     return batch
   }
 }

@@ -8,7 +8,10 @@ import type { BuiltFile, SmallFile, WantedFile } from '../api/file-batches.js'
 import { fail, ifThere, isDfsError, understood, type DfsError } from '../errors.js'
 import { HostFiles, join, type Files } from './host.js'
 import { dataRanges } from './sparse.js'
+import { Turns } from './turns.js'
 import { writeNow } from './write-now.js'
+
+const LOCAL_RENAMES = 4
 
 /** The error of each file, or undefined if it has succeeded. */
 export type Outcomes = (DfsError | undefined)[]
@@ -100,7 +103,11 @@ export function placeFiles(files: Files, from: Path, to: Path, built: readonly B
       ? files.rename(source, target)
       : files.rename(source, target, { noReplace: true }))
   }
-  return files.placeFiles?.(from, to, built) ?? outcomesOf(built.map(place))
+  if (files.placeFiles) return files.placeFiles(from, to, built)
+  // A local rename must follow its check closely, and so must not queue behind the rest of the batch.
+  const turns = new Turns()
+  const laneOf = (i: number): string | undefined => (files instanceof HostFiles ? `${i % LOCAL_RENAMES}` : undefined)
+  return outcomesOf(built.map((file, i) => turns.run(laneOf(i), () => place(file))))
 }
 
 /** Waits for all tasks, even if one of them has hit a bug. */

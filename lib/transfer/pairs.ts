@@ -1,5 +1,6 @@
 /** Walks a tree together with its copy, for `--update` and `--move`. */
 import type { Path, Stats } from '../api.js'
+import { turn } from '../clock.js'
 import { isDfsError, type DfsError, type DfsErrorCode } from '../errors.js'
 import { TEMPORARY } from '../tree/system-folder.js'
 import { checked } from './copy.js'
@@ -9,6 +10,8 @@ const OF_ONE_FILE = new Set<DfsErrorCode>([
   ...(['EACCES', 'EPERM', 'ENOENT', 'EEXIST', 'EIO', 'EINVAL', 'EFBIG', 'ELOOP', 'EOPNOTSUPP'] as const),
   ...(['EISDIR', 'ENOTDIR', 'ENOTEMPTY', 'ENAMETOOLONG'] as const),
 ])
+/** A local folder is listed synchronously. Pauses let the daemon's listing of the other side arrive meanwhile. */
+const ENTRIES_PER_TURN = 256
 /** Node sets times to the microsecond. */
 const SAME_MS = 0.002
 /** exFAT, older Unix file systems and FAT round times down to these steps. */
@@ -94,8 +97,9 @@ export function keepUnitsWhole(pairs: readonly Pair[]): void {
 }
 
 export function hasSameTime({ stats: { mtimeMs }, there }: Pick<Pair, 'stats' | 'there'>): boolean {
-  const rounded = TIME_STEPS_MS.map((stepMs) => Math.floor(mtimeMs / stepMs) * stepMs)
-  return there !== undefined && [mtimeMs, ...rounded].some((ms) => Math.abs(ms - there.mtimeMs) < SAME_MS)
+  if (!there) return false
+  const isSame = (ms: number): boolean => Math.abs(ms - there.mtimeMs) < SAME_MS
+  return isSame(mtimeMs) || TIME_STEPS_MS.some((stepMs) => isSame(Math.floor(mtimeMs / stepMs) * stepMs))
 }
 
 export interface Walk {
@@ -145,6 +149,9 @@ async function childrenOf({ from, to, excludes, review }: Walk, parent: Pair): P
 
 export async function list(files: Files, folder: Path): Promise<Listing> {
   const entries = new Map<string, Stats>()
-  for await (const { name, stats } of files.opendir(folder)) entries.set(name.toString('latin1'), stats)
+  for await (const { name, stats } of files.opendir(folder)) {
+    entries.set(name.toString('latin1'), stats)
+    if (entries.size % ENTRIES_PER_TURN === 0) await turn()
+  }
   return entries
 }

@@ -10,6 +10,7 @@ import { Group, Slots } from './slots.js'
 const SIDE_BY_SIDE = 24
 /** A large batch takes several slots. This bounds the open files, and the work that a daemon gets at once. */
 export const FILES_PER_SLOT = 16
+const BYTES_PER_SLOT = 128 << 10
 /** Folders run side by side too, because a quorum takes as long for one decision as for many. */
 const TREES_SIDE_BY_SIDE = 8
 
@@ -40,7 +41,7 @@ export class Scheduler {
     const [files, trees] = [new Group(this.#slots), new Group(this.#trees)]
     const batcher = new Batcher<T>()
     const start = (batch: Batch<T>): Promise<void> =>
-      files.start(() => this.#watch(ways.together(batch)), Math.ceil(batch.members.length / FILES_PER_SLOT))
+      files.start(() => this.#watch(ways.together(batch)), slotsFor(batch))
     try {
       for await (const entry of entries) {
         const { type, size } = entry.stats
@@ -71,6 +72,10 @@ export class Scheduler {
       throw error
     }
   }
+}
+
+function slotsFor({ members, bytes }: Batch<unknown>): number {
+  return Math.ceil(Math.max(members.length / FILES_PER_SLOT, bytes / BYTES_PER_SLOT))
 }
 
 /** A name that a drive refuses would fail its whole batch. */
