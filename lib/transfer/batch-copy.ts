@@ -9,7 +9,7 @@ import type { Path } from '../api.js'
 import { fail, isDfsError } from '../errors.js'
 import { ACL_ACCESS, ACL_DEFAULT, EMPTY_ACL } from '../tree/acl.js'
 import { TEMPORARY } from '../tree/system-folder.js'
-import { Batcher } from './batcher.js'
+import { batchesOf } from './batcher.js'
 import { nameOf, type Copier } from './copy.js'
 import { placeFiles } from './file-batches.js'
 import { HostFiles, join, type Files } from './host.js'
@@ -19,7 +19,7 @@ import { forEachAtOnce } from './slots.js'
 import { beginReplacing } from './units.js'
 
 const AT_ONCE = 16
-const BATCHES_AT_ONCE = 4
+export const BATCHES_AT_ONCE = 4
 const OWNER_BITS = 0o700
 
 export interface Destination {
@@ -146,20 +146,15 @@ export class BatchCopy {
   }
 
   async #place(pairs: readonly Pair[]): Promise<void> {
-    const batcher = new Batcher<Pair>()
     const due = pairs.filter((pair) => !isSkipped(pair))
-    const batches = [...due.map((pair) => batcher.add(pair, this.#built.get(pair)!, pair.to)), batcher.take()]
-    await forEachAtOnce(
-      batches.filter((batch) => batch !== undefined),
-      BATCHES_AT_ONCE,
-      async ({ from, to, members }) => {
-        const files = members.map(({ item, fromName }) => ({ name: fromName, over: item.there }))
-        const errors = await placeFiles(this.#destination.to, from, to, files).catch((error: unknown) =>
-          files.map(() => error),
-        )
-        for (const [i, error] of errors.entries()) if (error) skipFor(members[i].item, error)
-      },
-    )
+    const batches = batchesOf(due, (pair) => [this.#built.get(pair)!, pair.to])
+    await forEachAtOnce(batches, BATCHES_AT_ONCE, async ({ from, to, members }) => {
+      const files = members.map(({ item, fromName }) => ({ name: fromName, over: item.there }))
+      const errors = await placeFiles(this.#destination.to, from, to, files).catch((error: unknown) =>
+        files.map(() => error),
+      )
+      for (const [i, error] of errors.entries()) if (error) skipFor(members[i].item, error)
+    })
   }
 
   #setAttributes(folders: readonly Pair[]): Promise<void> {

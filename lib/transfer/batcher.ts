@@ -51,6 +51,12 @@ export class Batcher<T> {
   }
 }
 
+/** The batches for a call that carries no contents. */
+export function batchesOf<T>(items: readonly T[], pathsOf: (item: T) => [source: Path, target: Path]): Batch<T>[] {
+  const batcher = new Batcher<T>()
+  return [...items.map((item) => batcher.add(item, ...pathsOf(item))), batcher.take()].filter((batch) => !!batch)
+}
+
 /** The folder of a path, and the bytes after its last slash. */
 export function splitLast(path: Path): [folder: Buffer, name: Buffer] {
   const all = bytes(path)

@@ -26,6 +26,8 @@ export interface ComparerParts {
 
 export class Comparer {
   readonly #p: ComparerParts
+  /** For the sources that the user has named. */
+  readonly #hasDamage = new WeakMap<Pair, boolean>()
 
   constructor(parts: ComparerParts) {
     this.#p = parts
@@ -75,7 +77,15 @@ export class Comparer {
 
   /** The pairs whose files in the drive are known to be damaged. */
   async damaged(pairs: readonly Pair[]): Promise<Set<Pair>> {
-    return this.#p.mayBeDamaged ? this.#where(pairs, ({ bytesDamaged }) => bytesDamaged !== undefined) : new Set()
+    if (!this.#p.mayBeDamaged) return new Set()
+    const isDamaged = ({ bytesDamaged }: Locality): boolean => bytesDamaged !== undefined
+    // One call clears a whole tree. A token for one folder has no other way to learn that nothing is damaged.
+    for (const top of new Set(pairs.map(topOf)))
+      if (!this.#hasDamage.has(top)) this.#hasDamage.set(top, (await this.#where([top], isDamaged)).size > 0)
+    return this.#where(
+      pairs.filter((pair) => this.#hasDamage.get(topOf(pair))),
+      isDamaged,
+    )
   }
 
   /** The pairs that can be compared without a download. */
@@ -150,6 +160,10 @@ export class Comparer {
   #check(): void {
     if (this.#p.signal.aborted) throw fail('EINTR', 'interrupted')
   }
+}
+
+function topOf(pair: Pair): Pair {
+  return pair.parent ? topOf(pair.parent) : pair
 }
 
 export function* inCalls<T extends { to: Path }>(all: readonly T[]): Generator<T[]> {

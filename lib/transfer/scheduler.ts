@@ -8,9 +8,12 @@ import { Group, Slots } from './slots.js'
 
 /** Small files and batches spend most of their time waiting for calls. */
 const SIDE_BY_SIDE = 24
-/** A large batch takes several slots. This bounds the open files, and the work that a daemon gets at once. */
+/** A large batch or file takes several slots. This bounds the open files, and the work that a daemon gets at once. */
 export const FILES_PER_SLOT = 16
 const BYTES_PER_SLOT = 128 << 10
+const MAX_SLOTS_PER_TASK = 8
+/** A larger file keeps the connection busy by itself, so its folder waits for it. */
+const LARGE_BYTES = 16 << 20
 /** Folders run side by side too, because a quorum takes as long for one decision as for many. */
 const TREES_SIDE_BY_SIDE = 8
 
@@ -41,7 +44,7 @@ export class Scheduler {
     const [files, trees] = [new Group(this.#slots), new Group(this.#trees)]
     const batcher = new Batcher<T>()
     const start = (batch: Batch<T>): Promise<void> =>
-      files.start(() => this.#watch(ways.together(batch)), slotsFor(batch))
+      files.start(() => this.#watch(ways.together(batch)), slotsFor(batch.members.length, batch.bytes))
     try {
       for await (const entry of entries) {
         const { type, size } = entry.stats
@@ -49,7 +52,7 @@ export class Scheduler {
         if (fitsBatch(entry)) {
           const full = batcher.add(entry, entry.source, entry.to, size)
           if (full) await start(full)
-        } else if (type !== 'directory' && size <= BATCH.bytes) await files.start(alone)
+        } else if (type !== 'directory' && size <= LARGE_BYTES) await files.start(alone, slotsFor(1, size))
         // A folder never waits for a slot, because the folders that have one may be waiting for it.
         else if (type === 'directory' && this.#trees.hasRoom) await trees.start(alone)
         else await alone()
@@ -74,8 +77,8 @@ export class Scheduler {
   }
 }
 
-function slotsFor({ members, bytes }: Batch<unknown>): number {
-  return Math.ceil(Math.max(members.length / FILES_PER_SLOT, bytes / BYTES_PER_SLOT))
+function slotsFor(files: number, bytes: number): number {
+  return Math.min(MAX_SLOTS_PER_TASK, Math.ceil(Math.max(files / FILES_PER_SLOT, bytes / BYTES_PER_SLOT)))
 }
 
 /** A name that a drive refuses would fail its whole batch. */

@@ -1,17 +1,20 @@
 /** Removes the sources of a move, once their copies are durable and have been read back. */
 import { lstatSync, rmdirSync, unlinkSync } from 'node:fs'
-import type { Path } from '../api.js'
+import type { Path, Stats } from '../api.js'
 import { codeOf, fail, isDfsError } from '../errors.js'
 import { currentMounts, DFS_TYPE } from '../util/in-drive.js'
 import { orElse } from '../util/processes.js'
-import { eachPair } from './batch-copy.js'
+import { BATCHES_AT_ONCE, eachPair } from './batch-copy.js'
+import { batchesOf } from './batcher.js'
 import type { Comparer } from './comparer.js'
 import { hasSameXattrs, linkKey } from './copy.js'
+import { lstatFiles } from './file-batches.js'
 import type { Files, HostFiles } from './host.js'
 import type { NeededFiles } from './needed-files.js'
 import { OpenFiles } from './open-files.js'
-import { hasSameTime, isSkipped, keepUnitsWhole, type Pair, type Skip } from './pairs.js'
+import { hasSameTime, isSkipped, keepUnitsWhole, skipFor, type Pair, type Skip } from './pairs.js'
 import { modeWith, UNKNOWN_GID } from './private-copies.js'
+import { forEachAtOnce } from './slots.js'
 
 const NEEDED: Skip = { reason: 'needed', text: 'dfs needs it to open, read or restore a drive' }
 const CONTESTED: Skip = { reason: 'differs', text: 'another source has a newer file for the same destination' }
@@ -102,10 +105,7 @@ export class SourceRemover {
     const unread = pairs.filter((pair) => pair.stats.type === 'file' && !pair.skip && !compared.has(pair))
     const equal = await comparer.equal(unread)
     for (const pair of unread) if (!equal.has(pair)) pair.skip ??= hasChanged(pair) ? CHANGED : REPLACED
-    await eachPair(
-      pairs,
-      async (pair) => compared.has(pair) && (await this.#isReplaced(pair)) && (pair.skip = REPLACED),
-    )
+    await this.#skipReplaced(pairs.filter((pair) => compared.has(pair) && !isSkipped(pair)))
     for (const pair of pairs) if (pair.unit && hasChanged(pair)) pair.skip ??= CHANGED
     this.#open = undefined
     this.skipUnfit(pairs)
@@ -131,11 +131,18 @@ export class SourceRemover {
     return false
   }
 
-  /** Whether a file that the drive had already has changed while the rest of its batch was being copied. */
-  async #isReplaced({ stats, to, there }: Pair): Promise<boolean> {
-    const now = await this.#p.drive.lstat(to)
-    const hasKnownTime = [there!, stats].some((known) => hasSameTime({ stats: known, there: now }))
-    return now.ino !== there!.ino || now.size !== stats.size || !hasKnownTime
+  /** Gives up the files that the drive had already, but that have changed while the rest of their batch was being copied. */
+  async #skipReplaced(pairs: readonly Pair[]): Promise<void> {
+    const batches = batchesOf(pairs, ({ to }) => [to, to])
+    await forEachAtOnce(batches, BATCHES_AT_ONCE, async ({ to, members }) => {
+      const names = members.map(({ toName }) => toName)
+      try {
+        const found = await lstatFiles(this.#p.drive, to, names)
+        for (const [i, { item }] of members.entries()) if (isReplaced(item, found[i])) item.skip = REPLACED
+      } catch (error) {
+        for (const { item } of members) skipFor(item, error)
+      }
+    })
   }
 
   async #whatIsLost({ source, stats, to }: Pair): Promise<Skip | undefined> {
@@ -164,6 +171,11 @@ export class SourceRemover {
       pair.skip = { reason: 'error', text: `it was copied, but cannot be removed (${codeOf(error)})` }
     }
   }
+}
+
+function isReplaced({ stats, there }: Pair, now: Stats | undefined): boolean {
+  const hasKnownTime = [there!, stats].some((known) => hasSameTime({ stats: known, there: now }))
+  return now?.ino !== there!.ino || now.size !== stats.size || !hasKnownTime
 }
 
 function hasChanged({ source, stats }: Pair, { ignoresCtime = false } = {}): boolean {

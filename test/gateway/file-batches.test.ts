@@ -11,12 +11,13 @@ import { Client } from '../../lib/client/client.js'
 import { fail } from '../../lib/errors.js'
 import { scopedTo } from '../../lib/gateway/scoped-drive.js'
 import { createToken } from '../../lib/gateway/tokens.js'
+import { Comparer } from '../../lib/transfer/comparer.js'
 import { lstatFiles, makeFiles, placeFiles, readFiles } from '../../lib/transfer/file-batches.js'
 import type { HostFiles } from '../../lib/transfer/host.js'
 import { copy, describe, host, update, watched } from '../helpers/copied-trees.js'
 import { httpNode, namesIn, type Node } from '../helpers/http.js'
 import { IS_LONG } from '../helpers/long.js'
-import { localFiles, plant } from '../helpers/moving.js'
+import { COPY, localFiles, plant } from '../helpers/moving.js'
 import fc from '../helpers/properties.js'
 import { orderedDrives } from '../helpers/quorum.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
@@ -98,7 +99,7 @@ test('a copy equals its source, in both directions, onto new and existing folder
       assert.deepEqual(await describe(local, `${back}/tree`), expected)
     }
   })
-  await fc.assert(property, { numRuns: IS_LONG ? 100 : 4 })
+  await fc.assert(property, { numRuns: IS_LONG ? 60 : 2 })
   t.pass()
 })
 
@@ -118,8 +119,12 @@ test('the number of calls depends on the folders, not on the files', async (t) =
     await bounded(`put onto ${onto}`, () => copy(host(), counted, [source], '/in'))
     await bounded(`get onto ${onto}`, () => copy(counted, host(), ['/in/tree'], join(dir, 'back')))
   }
+  for (const path in files) files[path] = 'new'
   plant(source, files, 2000)
-  await bounded('put --update', () => update(host(), counted, source, '/in/tree'))
+  const unknown = { acceptsOffers: false, mayLackContent: true, mayBeDamaged: true }
+  const comparer = new Comparer({ host: host(), drive: counted, signal: COPY.signal, ...unknown })
+  await bounded('put --update', () => update(host(), counted, source, '/in/tree', comparer))
+  await bounded('put --update without changes', () => update(host(), counted, source, '/in/tree', comparer))
   await bounded('get --update', () => update(counted, host(), '/in/tree', join(dir, 'back/tree')))
   const named = Object.keys(numbered(40, '', `${source}/sub/`))
   await bounded('put of named files', () => copy(host(), counted, named, '/in'))

@@ -1,11 +1,12 @@
 /** Copies between local folders and any drive, and describes both sides in a form that can be compared. */
+import { createHash } from 'node:crypto'
+import { hostXattrs } from '../../bin/xattrs.js'
 import type { Path } from '../../lib/api.js'
+import type { Comparer } from '../../lib/transfer/comparer.js'
 import { contentOf } from '../../lib/transfer/content.js'
 import { Copier, type CopyOptions } from '../../lib/transfer/copy.js'
 import { HostFiles, join, type Files } from '../../lib/transfer/host.js'
 import { Updater } from '../../lib/transfer/updater.js'
-import { hostXattrs } from '../../bin/xattrs.js'
-import { createHash } from 'node:crypto'
 import { COPY } from './moving.js'
 
 export const host = (): HostFiles => new HostFiles(hostXattrs())
@@ -21,9 +22,22 @@ export function copy(
 }
 
 /** `--update` of the contents of `source`. Returns the paths that were skipped. */
-export async function update(from: Files, to: Files, source: string, target: string): Promise<string[]> {
+export async function update(
+  from: Files,
+  to: Files,
+  source: string,
+  target: string,
+  comparer?: Comparer,
+): Promise<string[]> {
   const skipped: string[] = []
-  const updater = new Updater({ from, to, copy: COPY, replaces: true, onSkip: (path) => skipped.push(path.toString()) })
+  const updater = new Updater({
+    from,
+    to,
+    comparer,
+    copy: COPY,
+    replaces: true,
+    onSkip: (path) => skipped.push(path.toString()),
+  })
   await updater.run([{ path: source, name: `${source}/` }], target)
   return skipped
 }
