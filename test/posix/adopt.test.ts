@@ -44,7 +44,7 @@ async function mountedAtHome(t: Assert) {
 }
 
 const LISTING =
-  'find . -printf "%p %y %m %n %l\\n" | LC_ALL=C sort; find . -type f -printf "%p %Ts\\n" -exec cat {} \\; | LC_ALL=C sort'
+  'find . -printf "%p %y %m %n %l\\n" | LC_ALL=C sort; find . -type f -printf "%p %Ts\\n" -exec md5sum {} \\; | LC_ALL=C sort'
 
 test('dfs adopt', async (t) => {
   const { dfs, ok, fails, sh, at, isAdopted, withFs } = await mountedAtHome(t)
