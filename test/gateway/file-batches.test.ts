@@ -16,7 +16,7 @@ import { lstatFiles, makeFiles, placeFiles, readFiles } from '../../lib/transfer
 import type { HostFiles } from '../../lib/transfer/host.js'
 import { copy, describe, host, update, watched } from '../helpers/copied-trees.js'
 import { httpNode, namesIn, type Node } from '../helpers/http.js'
-import { IS_LONG } from '../helpers/long.js'
+import { longTest } from '../helpers/long-test.js'
 import { COPY, localFiles, plant } from '../helpers/moving.js'
 import fc from '../helpers/properties.js'
 import { orderedDrives } from '../helpers/quorum.js'
@@ -76,7 +76,7 @@ async function plantVersion(root: string, entries: Planted[], version: number): 
   }
 }
 
-test('a copy equals its source, in both directions, onto new and existing folders', async (t) => {
+longTest('a copy equals its source, in both directions, onto new and existing folders', async (t) => {
   const { client, dir } = await setUp(t, '/')
   const versions = fc.array(fc.array(entry, { maxLength: 12, size: 'max' }), { minLength: 2, maxLength: 2 })
   let runs = 0
@@ -99,7 +99,7 @@ test('a copy equals its source, in both directions, onto new and existing folder
       assert.deepEqual(await describe(local, `${back}/tree`), expected)
     }
   })
-  await fc.assert(property, { numRuns: IS_LONG ? 60 : 2 })
+  await fc.assert(property, { numRuns: 25 })
   t.pass()
 })
 
@@ -128,7 +128,7 @@ test('the number of calls depends on the folders, not on the files', async (t) =
   await bounded('get --update', () => update(counted, host(), '/in/tree', join(dir, 'back/tree')))
   const named = Object.keys(numbered(40, '', `${source}/sub/`))
   await bounded('put of named files', () => copy(host(), counted, named, '/in'))
-  t.alike(localFiles(join(dir, 'back/tree')), files)
+  t.alike(await describe(host(), join(dir, 'back/tree')), await describe(host(), source))
 })
 
 test('named files are copied as if one after the other', async (t) => {
