@@ -3,7 +3,7 @@
  * change.
  */
 import type { DriveApi } from '../api.js'
-import * as store from '../drive.js'
+import { isStore } from '../store/segments/directory.js'
 import type { DriveFs } from '../node-fs/drive-fs.js'
 
 export type * from '../api.js'
@@ -54,4 +54,9 @@ export const Drive: {
    * or KEY_KIND.
    */
   open(storeDir: string, options?: OpenOptions): Promise<Drive>
-} = store.Drive
+} = {
+  exists: isStore,
+  // A program that only connects to a daemon should not wait for this code, which is nearly all of dfs.
+  create: async (...args) => (await import('../drive.js')).Drive.create(...args),
+  open: async (...args) => (await import('../drive.js')).Drive.open(...args),
+}
