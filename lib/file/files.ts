@@ -31,6 +31,8 @@ import type { Rows } from '../tree/rows.js'
 const DIRTY_LOW_SHARE = 0.75
 /** Fresh ranges of one file after which it is flushed: bounds the cost of keeping them sorted. */
 const MAX_RANGES = knob('files.MAX_RANGES', 4096)
+/** Unflushed files beyond which writers wait. A program that uses the library may never let the timer of the flush run. */
+const MAX_FRESH_FILES = knob('files.MAX_FRESH_FILES', 8192, 64)
 /** A file that has this much fresh is flushed at once. */
 const FLUSH_BYTES = SLAB_BYTES
 /** Files that stream at the same time with a slab of their own. */
@@ -278,6 +280,7 @@ export class Files {
       this.flushSoon([file])
     }
     if (this.#dirtyBytes > this.#limit) return this.#throttle(file)
+    if (this.#schedule.fresh.size > MAX_FRESH_FILES.value) return this.#flushFresh()
   }
 
   /** Sets the size; what is new reads as zeros. EFBIG. `isLeast`: the file is only made longer, and stays as it is where others did more. A promise is as for `write`. */
@@ -629,6 +632,11 @@ export class Files {
     })
   }
 
+  /** A failure is left for the next sync of each file to report. Such a file is retried only by the schedule. */
+  async #flushFresh(): Promise<void> {
+    await Promise.all(this.#flusher.start([...this.#schedule.fresh].filter((f) => !f.error)).map((flush) => flush.done))
+  }
+
   #carve(file: OpenFile, from: number, to: number): void {
     const before = file.dirty.bytes
     file.dirty.carve(from, to)
@@ -641,7 +649,8 @@ export class Files {
       file.stream === null &&
       bytes < STREAM_WRITE_BYTES &&
       this.#slab.used + bytes <= SLAB_BYTES &&
-      this.#dirtyBytes + bytes <= this.#limit
+      this.#dirtyBytes + bytes <= this.#limit &&
+      this.#schedule.fresh.size < MAX_FRESH_FILES.value
     )
   }
 
