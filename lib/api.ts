@@ -166,8 +166,8 @@ export interface UnnamedFile extends FileHandle {
   place(how: Placing, check?: PlaceCheck, options?: PlaceOptions): Promise<Stats>
 }
 
-/** All of a small file. `mtimeMs`: whole milliseconds. */
-export interface WholeFile { data: Buffer; mtimeMs: number; xattrs: [name: Buffer, value: Buffer][] }
+/** All of a small file. `mtimeMs`: whole milliseconds. `hash`: as for `keepHash`. */
+export interface WholeFile { data: Buffer; mtimeMs: number; xattrs: [name: Buffer, value: Buffer][]; hash?: string }
 
 /** One statement about the state of a drive. The texts are for people, and may change between versions. */
 export interface Finding {

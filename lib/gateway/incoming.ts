@@ -1,8 +1,9 @@
 /** Receives a file over HTTP, with its SHA-256, and handles the digest headers of RFC 9530. */
 import { createHash } from 'node:crypto'
 import type { DriveApi, Path } from '../api.js'
-import { fail } from '../errors.js'
+import { fail, ifThere } from '../errors.js'
 import { contentOf } from '../transfer/content.js'
+import { parentOf } from './address.js'
 import { bodyParts } from './body.js'
 import { withNewFile, type NewFile } from './new-file.js'
 
@@ -25,7 +26,7 @@ export function receive<T>(
 ): Promise<T & Received> {
   return withNewFile(drive, path, {}, async (file) => {
     // Fails before the body is read if the folder is missing.
-    await file.create()
+    if (!(await ifThere(drive.lstat(parentOf(path))))) await file.create()
     const hash = createHash('sha256')
     await file.receive(bodyParts(stream), (block) => void hash.update(block))
     const received = { size: file.size, hash: hash.digest('hex') }

@@ -95,9 +95,10 @@ export class NewFile {
     if (this.#file) return this.#file
     const file = await this.#inFolder(() => this.#drive.createUnnamed!(this.path, undefined, this.#options.copyOf))
     this.#file = file
-    const { data, xattrs, mtimeMs } = this.#small
+    const { data, xattrs, mtimeMs, hash } = this.#small
     if (data.length > 0) await file.write(0, data)
     for (const [name, value] of xattrs) await file.setXattr(name, value)
+    if (hash !== undefined) await file.keepHash(hash)
     if (mtimeMs !== undefined) await file.setMtime(mtimeMs)
     return file
   }
@@ -153,7 +154,8 @@ export class NewFile {
 
   /** Stores the SHA-256 (hex) of the complete content. */
   async keepHash(hash: string): Promise<void> {
-    await (await this.create()).keepHash(hash)
+    if (this.#file) await this.#file.keepHash(hash)
+    else this.#small.hash = hash
   }
 
   /** Lets other devices fetch the complete file before it gets its name. Returns its inode number. */

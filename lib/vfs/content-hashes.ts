@@ -87,6 +87,17 @@ export class ContentHashes {
     await this.#keepFor(inode, hash, await this.digestOf(inode))
   }
 
+  /** As `keep`, for a file without unflushed changes that programs can already reach. Does nothing if one changes it. */
+  async keepUnlessChanged(inode: Inode, hash: Buffer): Promise<void> {
+    const watch = this.#watch(inode)
+    try {
+      const digest = await this.#digestExtents(inode)
+      if (watch.isSame()) await this.#keepFor(inode, hash, digest)
+    } finally {
+      watch.end()
+    }
+  }
+
   /** The attribute that `keep` would set, for a file that other devices may not know yet. */
   async xattrFor(inode: Inode, hash: Buffer): Promise<[name: Buffer, value: Buffer]> {
     return [NAME, Buffer.concat([hash, await this.digestOf(inode)])]

@@ -294,12 +294,13 @@ export class PathApi {
     return Unnamed.create(this, this.#finder, path, { mode, owner: this.#owner(), copyOf })
   }
 
-  async placeWhole(path: Path, { data, mtimeMs, xattrs }: WholeFile, how: Placing, check?: PlaceCheck): Promise<Stats> {
+  async placeWhole(path: Path, { data, mtimeMs, xattrs, hash }: WholeFile, how: Placing, check?: PlaceCheck): Promise<Stats> {
     const mtime = fromMs(mtimeMs)
     const { parent, name, inode: there } = this.#find(path, false)
     if (!there) check?.(undefined)
     const made = there ? undefined : this.posix.makeWhole(parent.ino, name, this.#owner(), { data, xattrs, mtime, program: this.program })
     if (made !== undefined) {
+      if (hash && typeof made !== 'string') await this.contentHashes.keepUnlessChanged(made, Buffer.from(hash, 'hex'))
       const whole = await this.#want(made, path)
       this.#created({ parent, name }, whole)
       this.#events.written(whole.ino)
@@ -309,6 +310,7 @@ export class PathApi {
     try {
       await file.write(0, data)
       for (const [xattr, value] of xattrs) await file.setXattr(xattr, value)
+      if (hash) await file.keepHash(hash)
       await file.setMtime(mtimeMs)
       return await file.place(how, check)
     } finally {
