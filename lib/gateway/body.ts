@@ -7,7 +7,7 @@ import type { Readable } from 'node:stream'
 import { fail } from '../errors.js'
 import { freeNow } from '../util/free-now.js'
 import { Reservation } from './body-memory.js'
-import { giveBlock, MAX_BLOCK_BYTES, takeBlock } from './spare-blocks.js'
+import { giveBlock, MAX_BLOCK_BYTES, takeBlock } from '../util/spare-blocks.js'
 
 /** The largest body that counts as small. */
 export const SMALL_BYTES = 64 << 10

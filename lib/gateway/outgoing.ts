@@ -11,7 +11,7 @@ import { onClosed } from './cancellation.js'
 import { conditionOf, contentHeaders, dateOf, etagOf, rangeIn } from './content.js'
 import { MIN_DIRECT_BYTES, sendDirectly } from './direct.js'
 import { digestField, wantsDigest } from './incoming.js'
-import { giveBlock, MAX_BLOCK_BYTES, takeBlock } from './spare-blocks.js'
+import { giveBlock, MAX_BLOCK_BYTES, takeBlock } from '../util/spare-blocks.js'
 
 const MIN_BLOCK_BYTES = 16 << 10
 /** Memory for the blocks of all downloads together. */

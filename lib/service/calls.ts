@@ -12,10 +12,11 @@ import { CONTROL_CALLS, OTHER_CALLS, type CallName, type Rows } from '../calls/t
 import type { DaemonSetup } from '../client/daemon-setup.js'
 import { SERVERS, type HttpAnswer, type HttpRequest } from '../client/http-request.js'
 import type { MountAnswer, LeaveOptions, MountRequest, UnmountAnswer } from '../client/mounting.js'
-import { allDataFrom, MAX_BATCH_ENTRIES, MAX_HANDLES, MAX_PAYLOAD_BYTES } from '../client/protocol.js'
+import { allDataFrom, MAX_BATCH_ENTRIES, MAX_HANDLES } from '../client/protocol.js'
 import { digestFiles } from '../transfer/digest.js'
 import { lstatFiles, makeFiles, placeFiles, readFiles } from '../transfer/file-batches.js'
 import { renewFiles } from '../transfer/renew.js'
+import { readPayload } from './payloads.js'
 import { SessionWatches } from './session-watches.js'
 
 /** What the daemon itself offers beside its drive. */
@@ -197,7 +198,7 @@ const HANDLERS: Partial<Handlers> & Pick<Handlers, Exclude<keyof typeof OTHER_CA
     await service.permit?.(OTHER_CALLS.watchEvents, {})
     return watches.take()
   },
-  read: (session, handle, offset, length) => session.file(handle).read(offset, Math.min(length, MAX_PAYLOAD_BYTES)),
+  read: (session, handle, offset, length) => readPayload(session.file(handle), offset, length),
   write: (session, handle, offset, data) => session.file(handle).write(offset, data),
   nextData: async (session, handle, offset) => await session.file(handle).nextData?.(offset) ?? allDataFrom(offset),
   fstat: (session, handle) => session.file(handle).stat(),

@@ -23,6 +23,7 @@ import {
   type Hello,
 } from '../client/protocol.js'
 import { CALLS_VERSION } from '../client/other-version.js'
+import { releasePayload } from './payloads.js'
 
 /** Reading from the sockets pauses when the payloads of all running calls together exceed this. */
 const BUDGET_BYTES = 32 * 1024 * 1024
@@ -246,7 +247,8 @@ class Connection {
   #send(header: object, payload?: Buffer): void {
     if (!this.#socket.writable) return
     this.#socket.cork()
-    for (const part of encodeFrame(header, payload)) this.#socket.write(part)
+    for (const part of encodeFrame(header, payload))
+      this.#socket.write(part, part === payload ? (error) => error ?? releasePayload(part) : undefined)
     this.#socket.uncork()
   }
 }

@@ -9,7 +9,7 @@ import { createServer, request, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Readable } from 'node:stream'
 import { bodyBlocks, bodyParts, SMALL_BYTES } from '../../lib/gateway/body.js'
-import { MAX_BLOCK_BYTES } from '../../lib/gateway/spare-blocks.js'
+import { MAX_BLOCK_BYTES } from '../../lib/util/spare-blocks.js'
 
 const MIB = 1 << 20
 

@@ -2,7 +2,7 @@
 import test from 'brittle'
 import { createHash, randomBytes } from 'node:crypto'
 import { Digests } from '../../lib/gateway/s3/digests.js'
-import { blockOf, takeBlock } from '../../lib/gateway/spare-blocks.js'
+import { blockOf, takeBlock } from '../../lib/util/spare-blocks.js'
 import { FramePool } from '../../lib/swarm/net/frame-pool.js'
 import { transferListOf } from '../../lib/util/transfer.js'
 import { first, joined, read, write } from '../helpers/storing.js'

@@ -10,7 +10,7 @@ import { fail } from '../../errors.js'
 import { endThread, startThread } from '../../util/threads.js'
 import { transferListOf } from '../../util/transfer.js'
 import { Reservation } from '../body-memory.js'
-import { blockOf, giveBlock } from '../spare-blocks.js'
+import { blockOf, giveBlock } from '../../util/spare-blocks.js'
 import type { HashAnswer, HashJob } from './hash-worker.js'
 import { Hashers, type Algorithm, type Sums } from './hashers.js'
 

@@ -1,5 +1,5 @@
 /**
- * A pool of buffers for uploads and downloads. Allocating each block would cost a third of the throughput in page
+ * A pool of buffers for uploads, downloads and the control socket. Allocating each block would cost a third of the throughput in page
  * faults and garbage collection.
  */
 
