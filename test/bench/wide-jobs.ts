@@ -101,7 +101,7 @@ export const JOBS: Job[] = [
     peer: ['rclone', 'curl -fsS -X PROPFIND -H Depth:1 $RCLONE_DAV/huge/'],
   },
   overHttp('HTTP: small downloads', (base) => `"${base}/huge/[1-$COUNT]"`),
-  overHttp('HTTP: range requests', (base) => `-r 3000000-3065535 "${base}/film?v=[1-$COUNT]"`),
+  overHttp('HTTP: range requests', (base) => `-r 3000000-3032767 "${base}/film?v=[1-$COUNT]"`),
   overHttp('HTTP: one large download', (base) => `${base}/film`),
   overHttp('HTTP: small uploads', (base) => `-T "$SRC/huge/[1-$COUNT]" ${base}/photos/`, false),
   {
