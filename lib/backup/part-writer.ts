@@ -26,29 +26,10 @@ export class PartWriter {
   readonly written: StoredObject[] = []
   readonly #options: PartWriterOptions
   readonly #reader: PartReader
-  readonly #trusted = new Set<string>()
 
   constructor(options: PartWriterOptions) {
     this.#options = options
     this.#reader = new PartReader(options.target, options.inventory)
-  }
-
-  /**
-   * Lets the parts of the previous set be reused without reading them. All other objects are read first, because anybody
-   * with access to the target could have added them.
-   */
-  async trust(parts: readonly StoredObject[]): Promise<void> {
-    const { target, inventory } = this.#options
-    const present = parts.filter((part) => inventory.has(part))
-    // A provider archives objects by their age, and may exempt small ones. The largest part of a run speaks for the rest.
-    const isAvailable = async (run: StoredObject[]): Promise<boolean> => {
-      const largest = run.reduce((one, other) => (other.bytes > one.bytes ? other : one))
-      return (await target.read(largest, largest.bytes - 1)) !== undefined
-    }
-    const runs = Map.groupBy(present, ({ name }) => writtenFor(name)).values()
-    for await (const [run, available] of prefetch(runs, PARALLEL_PARTS, isAvailable)) {
-      if (available) for (const { name } of run) this.#trusted.add(name)
-    }
   }
 
   /** Returns an object with these contents. */
@@ -88,8 +69,7 @@ export class PartWriter {
     const { inventory, setNumber, damaged } = this.#options
     // Pruning relies on a set having no object with a higher number than its own.
     const copies = inventory.copiesOf(digest).filter(({ name }) => !damaged.has(name) && writtenFor(name) <= setNumber)
-    const trusted = copies.find(({ name }) => this.#trusted.has(name))
-    if (trusted) return trusted
+    // Each is read first. A damaged or archived part would make the new set unusable, and all later ones too.
     for (const copy of copies) if (await this.#reader.isIntact(copy)) return copy
     return undefined
   }

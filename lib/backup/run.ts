@@ -214,7 +214,6 @@ export class BackupRun {
     const newest = await this.#newestHead(catalog)
     const previous = newest && (await new PartReader(target, inventory).objectsOf(newest))
     const parts = new PartWriter({ target, inventory, setNumber, damaged })
-    await parts.trust(previous?.parts ?? [])
     journal.end()
     const options = { target, setNumber, isPruned: keep !== null, previous: previous?.packs ?? [], onProgress }
     const content = new SetContent(this.#host, options, new Bits())

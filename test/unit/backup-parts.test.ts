@@ -166,10 +166,9 @@ longTest('a check reads a shared part only once for all sets', async (t) => {
   t.ok(readBytes < 2.5 * world.target.bytes, `${readBytes} of ${world.target.bytes} bytes`)
 })
 
-longTest('a run does not reuse a part in which a restore has found damage', async (t) => {
+longTest('a run does not reuse a damaged part', async (t) => {
   const world = await withParts(t)
   flipByte((await newestParts(t, world))[1], 50)
-  t.is(await codeOf(() => restored(t, world.key, { address: world.target.address })), 'CONTENT_LOST')
   await runAfter(world, 0)
   await isIntact(t, world)
 })
