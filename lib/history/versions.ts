@@ -75,6 +75,8 @@ class Versions {
   readonly #breathe: () => Promise<void> | undefined
   /** Events are told once: one op may be come upon from both of its names. */
   readonly #told = new Set<string>()
+  /** The order in which the events were found. */
+  readonly #found = new WeakMap<Event, number>()
   /** Sizes of a file after each time that it was written, the last first. */
   readonly #sizes = new Map<number, { tMs: number; size: number | null }[]>()
   /** The folder of the snapshots, which is never listed. */
@@ -173,14 +175,15 @@ class Versions {
 
   /** Leaves the last `limit`. */
   #cut(): void {
-    const sorted = this.#events.map((e, i) => ({ e, i })).sort((a, b) => b.e.timeMs - a.e.timeMs || inMoment(b.e, a.e) || b.i - a.i)
-    this.#events = sorted.slice(0, this.#limit).map(({ e }) => e)
+    const found = (e: Event): number => this.#found.get(e)!
+    this.#events = this.#events.sort((a, b) => b.timeMs - a.timeMs || inMoment(b, a) || found(b) - found(a)).slice(0, this.#limit)
   }
 
   #tell(event: Event): void {
     const id = `${event.op} ${event.what} ${event.path.toString('latin1')}`
     if (this.#told.has(id)) return
     this.#told.add(id)
+    this.#found.set(event, this.#told.size)
     this.#events.push(event)
   }
 
