@@ -301,11 +301,11 @@ test('with strong order, the sync of a file waits for a second copy if a device 
 test('a removed device refuses uploads, also one that is under way', async (t) => {
   const { drive, ways, others, http, dav, s3 } = await cluster(t, 2, {})
   const finishes = await prepareAll(ways, '/in', fresh)
-  const create = drive.createUnnamed.bind(drive)
-  drive.createUnnamed = async (...args) => {
+  const place = drive.placeWhole.bind(drive)
+  drive.placeWhole = async (...args) => {
     await others[0].drive.removeDevice((await drive.status()).device, { isForced: true })
     await until('the device knows of its removal', () => drive.membership.isRemoved)
-    return create(...args)
+    return place(...args)
   }
   t.is((await http('PUT', '/files/early', { body: 'x' })).status, 403)
   const changes = [() => http('DELETE', '/files/early'), () => dav('MKCOL', '/new'), () => s3.s3('PUT', '/new')]
