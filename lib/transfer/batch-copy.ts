@@ -15,12 +15,14 @@ import { placeFiles } from './file-batches.js'
 import { HostFiles, join, type Files } from './host.js'
 import { skipOpenCopies } from './open-files.js'
 import { isMainOfUnit, isSkipped, keepUnitsWhole, skipFor, type Pair, type Unit } from './pairs.js'
+import { hasDefaultAcl } from './private-copies.js'
 import { forEachAtOnce } from './slots.js'
 import { beginReplacing } from './units.js'
 
 const AT_ONCE = 16
 export const BATCHES_AT_ONCE = 4
 const OWNER_BITS = 0o700
+const READ_BITS = 0o555
 
 export interface Destination {
   to: Files
@@ -87,9 +89,11 @@ export class BatchCopy {
       if (level.length === 0) return created
       for (const pair of level) left.delete(pair)
       await eachPair(level, async (pair) => {
-        await to.mkdir(pair.to, { mode: OWNER_BITS })
+        // After a crash, the next run would take a closed folder for the user's, and keep it private.
+        const mode = OWNER_BITS | (copier.modeOf(pair.stats) & READ_BITS)
+        await to.mkdir(pair.to, { mode })
         created.add(pair)
-        await this.#dropInheritedAcls(pair.to)
+        await this.#dropInheritedAcls(pair.to, mode)
         await copier.copyAttributes(pair.source, pair.stats, pair.to)
       })
       await this.#restoreAll(level.filter((pair) => created.has(pair)).map(({ parent }) => parent))
@@ -97,14 +101,14 @@ export class BatchCopy {
   }
 
   /** The copies must have the ACLs of their sources, and inherit none. */
-  async #dropInheritedAcls(folder: Path): Promise<void> {
+  async #dropInheritedAcls(folder: Path, mode = OWNER_BITS): Promise<void> {
     const { to } = this.#destination
-    if (!(await to.listXattrs(folder)).some((name) => name.equals(ACL_DEFAULT))) return
+    if (!(await hasDefaultAcl(to, folder))) return
     await to.setXattr(folder, ACL_DEFAULT, EMPTY_ACL)
     if (to instanceof HostFiles) return
     // This also clears the mode.
     await to.setXattr(folder, ACL_ACCESS, EMPTY_ACL)
-    await to.chmod(folder, OWNER_BITS)
+    await to.chmod(folder, mode)
   }
 
   async #build(pairs: readonly Pair[], links: ReadonlyMap<Pair, Pair>): Promise<void> {

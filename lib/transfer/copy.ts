@@ -14,10 +14,10 @@
 import type { Dirent, OnProgress, Path, Stats } from '../api.js'
 import { fail, ifThere, isDfsError, type DfsErrorCode } from '../errors.js'
 import { ACL_ACCESS } from '../tree/acl.js'
-import { closedBy, closing, letsOwnerIn, modeForBoth } from '../tree/permissions.js'
+import { closedBy, closing, letsOwnerIn, modeForBoth, type Permissions } from '../tree/permissions.js'
 import { bytes as bytesOf } from '../vfs/paths.js'
 import { join, type Files } from './host.js'
-import { checkOwner, isEmpty, modeWith, permissionsAt, UNKNOWN_GID } from './private-copies.js'
+import { checkOwner, dropForeignAcl, isEmpty, modeWith, permissionsAt, UNKNOWN_GID } from './private-copies.js'
 import { runsOf } from './runs.js'
 import { Scheduler, type Entry } from './scheduler.js'
 import { copySmallFiles, type Placement, type SmallFileRules } from './small-files.js'
@@ -112,10 +112,14 @@ export class Copier {
   /** Copies a stream to the file `target`, replacing it. */
   async fromStream(stream: AsyncIterable<Buffer>, target: Path): Promise<CopyReport> {
     const there = await ifThere(this.#to.lstat(target))
-    const closed = there?.type === 'file' ? closedBy({ ...there, gid: UNKNOWN_GID }, await permissionsAt(this.#to, target, there)) : 0
+    const replaced = await this.#replacedAt(target, there)
     await this.#throughTemporary(target, async (temporary) => {
-      const file = await this.#to.open(temporary, 'wx', closing(0o644, closed))
+      const file = await this.#to.open(temporary, 'wx', replaced ? 0o600 : 0o644)
       try {
+        if (replaced) {
+          await dropForeignAcl(this.#to, temporary, replaced)
+          await this.#to.chmod(temporary, closing(0o644, closedBy({ ...replaced, gid: UNKNOWN_GID }, replaced)))
+        }
         let offset = 0
         for await (const block of blocks(stream)) {
           this.#check()
@@ -176,6 +180,10 @@ export class Copier {
     return { ...stats, mode: closing(stats.mode, closed) }
   }
 
+  async #replacedAt(to: Path, there: Stats | undefined): Promise<Permissions | undefined> {
+    return there?.type === 'file' ? permissionsAt(this.#to, to, there) : undefined
+  }
+
   #tellPrivacy(to: Path): void {
     if (!this.#isPrivacyTold) this.#options.onKeptPrivate?.(to)
     this.#isPrivacyTold = true
@@ -197,7 +205,8 @@ export class Copier {
       const first = key && this.#links.get(key)
       // Named twice: it is there. A rename between two names of one file does nothing (rename(2)), and would leave the temporary.
       if (first && there && (await this.#to.lstat(first)).ino === there.ino) return
-      await this.#throughTemporary(to, (temporary) => this.#make(source, stats, temporary))
+      const replaced = await this.#replacedAt(to, there)
+      await this.#throughTemporary(to, (temporary) => this.#make(source, stats, temporary, this.#links, replaced))
       if (key && this.#links.has(key)) this.#links.set(key, to)
       return
     }
@@ -224,7 +233,7 @@ export class Copier {
   }
 
   /** At a path that does not exist. False if it is of a kind that cannot be copied. */
-  async #make(source: Path, stats: Stats & { dev?: number }, to: Path, links = this.#links): Promise<boolean> {
+  async #make(source: Path, stats: Stats & { dev?: number }, to: Path, links = this.#links, replaced?: Permissions): Promise<boolean> {
     this.#check()
     switch (stats.type) {
       case 'directory': await this.#directory(source, to, links); break
@@ -244,6 +253,7 @@ export class Copier {
         })
         if (key) this.#copying.set(key, made.catch(() => { this.#copying.delete(key) }))
         await made
+        if (replaced) await dropForeignAcl(this.#to, to, replaced)
         break
       }
       case 'symlink':

@@ -6,6 +6,7 @@ import type { DfsError } from '../errors.js'
 import type { Batch, Member } from './batcher.js'
 import { lstatFiles, makeFiles, readFiles } from './file-batches.js'
 import type { Files } from './host.js'
+import { hasDefaultAcl } from './private-copies.js'
 import { FILES_PER_SLOT, type Entry } from './scheduler.js'
 import { forEachAtOnce } from './slots.js'
 
@@ -65,9 +66,11 @@ async function prepare<T extends Entry>(
   const names = members.map(({ toName }) => toName)
   const contents = await readFiles(rules.from, batch.from, wanted)
   const existing = replaces ? await lstatFiles(rules.to, batch.to, names) : []
+  // A file that replaces another must not inherit an ACL, and a batch cannot prevent that.
+  const inherits = existing.some((there) => there) && (await hasDefaultAcl(rules.to, batch.to))
   const fileOf = async ({ item, toName: name }: Member<T>, i: number): Promise<[T, SmallFile][]> => {
     const [data, there] = [contents[i], existing.at(i)]
-    if (!data || there?.type === 'directory') return []
+    if (!data || there?.type === 'directory' || (there && inherits)) return []
     const stats = await rules.over(item.source, item.stats, item.to, there)
     const { uid, gid, atimeMs, mtimeMs } = stats
     const file = { name, mode: rules.modeOf(stats), atimeMs, mtimeMs, data }

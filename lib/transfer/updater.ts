@@ -35,6 +35,8 @@ const BATCH_PAIRS = knob('updater.BATCH_PAIRS', 1000)
 const BATCH_BYTES = knob('updater.BATCH_BYTES', 256 << 20)
 /** A batch may fill this share of the free space. */
 const FREE_SHARE = 1 / 4
+/** What a folder, or the end of a file, may take on a disk. */
+const BLOCK_BYTES = 4096
 const OWN_ASIDE: Skip = {
   reason: 'differs',
   text: 'the destination may have local changes; delete it to get this version',
@@ -110,7 +112,7 @@ export class Updater {
           if (!replacing.get(pair.unit)?.push(pair)) replacing.set(pair.unit, [pair])
           continue
         }
-        const bytes = pair.stats.type === 'file' ? pair.stats.size : 0
+        const bytes = (pair.stats.type === 'file' ? pair.stats.size : 0) + BLOCK_BYTES
         if (batch.length >= BATCH_PAIRS.value || bytes > roomBytes) {
           await this.#batch(batch.splice(0))
           roomBytes = limit()
@@ -139,8 +141,7 @@ export class Updater {
     const { to, dryRun } = this.#options
     // The files of a private folder must stay private.
     if (folder.there && copies.size === 0 && (children.size > 0 || folder.parent) && !dryRun) {
-      // An interrupted run may have left a folder that nobody else can open. The user has chosen the mode of the target.
-      if (folder.isContents) await this.#keepPrivate(folder)
+      await this.#keepPrivate(folder)
       await this.#refreshAttributes(folder)
       folder.there = await (folder.isContents ? to.stat(folder.to) : to.lstat(folder.to))
     }

@@ -1,6 +1,6 @@
 /** Restores, copies and moves make nothing readable to more people. */
 import test from 'brittle'
-import { chmodSync, statSync } from 'node:fs'
+import { chmodSync, mkdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import type { Drive } from '../../lib/drive.js'
@@ -130,4 +130,31 @@ test('a copy that keeps owners lets no user into the private folder of another',
   await t.exception(copy(bob, ada), /belongs to another user/)
   t.alike(await copy(await folder('/public', 6, 0o755, 'p'), ada), [5, '700', 2])
   t.alike(await copy(bob, await folder('/empty', 5, 0o700)), [6, '700', 1])
+})
+
+test('a copy that replaces a file inherits no ACL, and a new one does', async (t) => {
+  const [drive, dir] = [await newDrive(t), scratchDir(t)]
+  const old = ['/in/alone', '/in/batched', '/in/streamed']
+  await drive.mkdir('/in')
+  for (const path of old) await drive.fs.writeFile(path, '1', { mode: 0o640 })
+  await drive.setXattr('/in', ACL_DEFAULT, ONE_READER)
+  plant(dir, { alone: '2', 'in/batched': '2', 'in/new': '2' })
+  const put = copier(new HostFiles(), drive)
+  await put.copy([join(dir, 'alone')], '/in')
+  await put.copy([join(dir, 'in')], '/')
+  await put.fromStream(Readable.from([Buffer.from('2')]), '/in/streamed')
+  for (const path of old) t.alike(await drive.listXattrs(path), [], path)
+  t.alike(await modesIn(drive, ...old), ['640', '640', '600'])
+  t.alike(await drive.listXattrs('/in/new'), [ACL_ACCESS])
+})
+
+test('an update or a move keeps an empty folder private', async (t) => {
+  const [drive, from, to] = [await newDrive(t), scratchDir(t), scratchDir(t)]
+  await drive.mkdir('/empty', { mode: 0o700 })
+  t.alike(await moveIn(drive, [`${plant(from, { 'empty/f': '1' })}/`]), [])
+  t.alike(await modesIn(drive, '/empty'), ['700'])
+  await drive.chmod('/empty', 0o755)
+  mkdirSync(join(to, 'empty'), 0o700)
+  await updateCopy(drive, `${to}/`)
+  t.is(octal(statSync(join(to, 'empty'))), '700')
 })
