@@ -43,6 +43,8 @@ async function eventsOf(devices: MountedDevices, watching: Watching, act: () => 
   const mark = `/w/mark-${++marks}`
   await b.drive.mkdir(mark)
   const lines = (await watching.before(mark)).map((line) => line.replace(`${b.dir}/`, '').replace(',CLOSE ', ' '))
+  // A change that is concurrent with the mark would be merged with it, which can adjust the folder's times.
+  await devices.settle()
   return [...new Set(lines)].join('; ')
 }
 
