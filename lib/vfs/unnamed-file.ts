@@ -223,7 +223,8 @@ export class Unnamed extends Handle implements UnnamedFile {
     // An ACL that was inherited from the folder may let more people in.
     await this.setXattr(ACL_ACCESS, acl ?? null)
     const closed = this.#sources.reduce((bits, source) => bits | closedBy(replaced, source), 0)
-    const mode = closing(replaced.mode, closed)
+    // New contents must not run with the rights of the file's owner or group.
+    const mode = closing(replaced.mode, closed) & ~0o6000
     if (inode.mode !== mode) await this.#must(posix.setattr(inode.ino, { mode: mode & 0o7777 }))
     for (const name of dropsXattrs ? [] : tree.xattrNames(from)) {
       const value = tree.getXattr(from, name)

@@ -158,3 +158,11 @@ test('an update or a move keeps an empty folder private', async (t) => {
   await updateCopy(drive, `${to}/`)
   t.is(octal(statSync(join(to, 'empty'))), '700')
 })
+
+test('a file that replaces another does not take over its setuid and setgid bits', async (t) => {
+  const drive = await newDrive(t)
+  await drive.fs.writeFile('/program', '1')
+  await drive.chmod('/program', 0o6755)
+  const { mode } = await drive.placeWhole('/program', { data: Buffer.from('2'), mtimeMs: 1, xattrs: [] }, 'replace')
+  t.is(mode & 0o7777, 0o755)
+})
