@@ -113,11 +113,15 @@ async function runSeed(t: Assert, seed: number): Promise<void> {
 
   const files = await on(cyd, filesOf)
   const listed = listConflicts(cyd.s.drive!).map(({ aside }) => aside.path.toString())
+  // A folder that comes back from the trash and finds its name taken is listed with a notice, and not as a conflict.
+  const returned = cyd.s.drive!.offlineWork.notices.list().filter(({ kind }) => kind === 'returned')
+  const isListed = (at: string) =>
+    listed.includes(at) || returned.some(({ path }) => path.includes(' (conflict, ') && at.startsWith(`${path}/`))
   for (const [n, [save, change]] of pairs.entries()) {
     const path = `/${n}/${(/mv d\/f (s\/f)$/.exec(save) ?? /(?:write|append) (d\/[fns]\S*) T/.exec(save))?.[1] ?? 'd/f'}`
     const holders = [...files].flatMap(([at, text]) => (text.includes(`saved ${n}\n`) ? at : []))
     const mayMove = !files.has(path) || save.startsWith('append')
-    const isInPlace = holders.some((at) => at === path || listed.includes(at) || mayMove)
+    const isInPlace = holders.some((at) => at === path || isListed(at) || mayMove)
     t.ok(isInPlace, `seed ${seed}: ${save} | ${change}: ${holders.join(' and ')}`)
   }
 }
