@@ -2,10 +2,15 @@
 import type { Block, CommandDoc, Manual } from './command-model.js'
 
 const WIDTH = 120
+/** An option that this many commands have with the same text is described only once. */
+const SHARED_FROM = 3
+
+type Option = CommandDoc['options'][number]
 
 export function toMarkdown({ program, groups }: Manual): string {
   // The help ends with exit codes and environment variables, whose tables are on other pages.
   const notesEnd = program.notes.findIndex((block) => block.kind !== 'verbatim' && block.text === 'Exit codes:')
+  const shared = sharedOptions(groups.flatMap(({ commands }) => commands))
   const parts = [
     '# Commands',
     '<!-- Generated from the definitions in bin/commands by `npm run docs`. Do not edit. -->',
@@ -18,9 +23,15 @@ export function toMarkdown({ program, groups }: Manual): string {
       groups.map(({ title, commands }) => [title, commands.map(({ name }) => link(name)).join(', ')]),
     ),
     '## Global options',
-    ...markdownBody({ ...program, description: [], notes: program.notes.slice(0, notesEnd) }),
+    ...markdownBody({ ...program, description: [], notes: program.notes.slice(0, notesEnd) }, []),
     'See also the [exit codes](command-line.md#exit-codes) and the [environment variables](settings.md#environment).',
-    ...groups.flatMap(({ title, commands }) => [`## ${title}`, ...commands.flatMap((one) => markdownOf(one, '###'))]),
+    '## Shared options',
+    'Each command names those of these options that it takes.',
+    optionTable(shared),
+    ...groups.flatMap(({ title, commands }) => [
+      `## ${title}`,
+      ...commands.flatMap((one) => markdownOf(one, '###', shared)),
+    ]),
   ]
   return `${parts.join('\n\n')}\n`
 }
@@ -29,22 +40,36 @@ function link(name: string): string {
   return `[${name.replace('dfs ', '')}](#${name.replaceAll(' ', '-')})`
 }
 
-function markdownOf(command: CommandDoc, level: string): string[] {
+function sharedOptions(commands: CommandDoc[]): Option[] {
+  const optionsOf = (command: CommandDoc): Option[] => [...command.options, ...command.subcommands.flatMap(optionsOf)]
+  const uses = Map.groupBy(commands.flatMap(optionsOf), ({ flags, text }) => `${flags} ${text}`)
+  return [...uses.values()].filter(({ length }) => length >= SHARED_FROM).map(([option]) => option)
+}
+
+function markdownOf(command: CommandDoc, level: string, shared: Option[]): string[] {
   return [
     `${level} ${command.name}`,
-    ...markdownBody(command),
-    ...command.subcommands.flatMap((sub) => markdownOf(sub, `${level}#`)),
+    ...markdownBody(command, shared),
+    ...command.subcommands.flatMap((sub) => markdownOf(sub, `${level}#`, shared)),
   ]
 }
 
-function markdownBody({ usage, aliases, description, options, notes }: CommandDoc): string[] {
-  const rows = options.map(({ flags, text }) => [`\`${flags}\``, escapeMarkdown(text)])
+function markdownBody({ usage, aliases, description, options, notes }: CommandDoc, shared: Option[]): string[] {
+  const isShared = ({ flags, text }: Option): boolean => shared.some((one) => one.flags === flags && one.text === text)
+  const own = options.filter((option) => !isShared(option))
+  const names = options.filter(isShared).map(({ flags }) => `\`${flags.replace(/ [<[].*/, '')}\``)
   return [
     fenced([usage]),
     ...[...description, ...aliasNote(aliases)].map(markdownBlock),
-    ...(rows.length > 0 ? [table(['option', 'description'], rows)] : []),
+    ...(own.length > 0 ? [optionTable(own)] : []),
+    ...(names.length > 0 ? [`[Shared options](#shared-options): ${names.join(', ')}`] : []),
     ...notes.map(markdownBlock),
   ]
+}
+
+function optionTable(options: Option[]): string {
+  const rows = options.map(({ flags, text }) => [`\`${flags}\``, escapeMarkdown(text)])
+  return table(['option', 'description'], rows)
 }
 
 function aliasNote(aliases: string[]): Block[] {
