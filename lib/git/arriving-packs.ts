@@ -1,6 +1,6 @@
 /**
  * Keeps a repository readable if another device has repacked it and goes away before the new pack has arrived
- * (docs/internals/merging.md, "Git"). The removed objects come back, and git passes over the pack because it cannot open it.
+ * (docs/internals/units.md, "Git"). The removed objects come back, and git passes over the pack because it cannot open it.
  */
 import type { PeerStatus } from '../api.js'
 import { slicer, type Timers } from '../clock.js'

@@ -1,5 +1,5 @@
 /**
- * Gives one checkout a consistent state after a merge (docs/internals/merging.md, "Checkouts"). An index describes the
+ * Gives one checkout a consistent state after a merge (docs/internals/units.md, "Checkouts"). An index describes the
  * commit that its device had checked out. If it is used with another one, the next commit undoes the difference.
  */
 import { slicer } from '../clock.js'

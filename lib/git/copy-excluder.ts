@@ -1,5 +1,5 @@
 /**
- * Keeps conflict copies out of commits (docs/internals/merging.md, "Work trees"). The rule that ignores `.env` does not
+ * Keeps conflict copies out of commits (docs/internals/units.md, "Work trees"). The rule that ignores `.env` does not
  * match its copy, so a repository whose work tree has a copy gets a pattern for all of them in `info/exclude`.
  */
 import { slicer } from '../clock.js'

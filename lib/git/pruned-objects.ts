@@ -1,6 +1,6 @@
 /**
  * Finds the objects that `git gc` on another device has removed without having seen this device's work, which may need
- * them (docs/internals/merging.md, "Git"). dfs reads no objects, so it brings back all of them.
+ * them (docs/internals/units.md, "Git"). dfs reads no objects, so it brings back all of them.
  */
 import type { Replica } from '../replica/replica.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'

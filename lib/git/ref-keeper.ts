@@ -1,6 +1,6 @@
 /**
  * Notices when a merge has displaced a tip in a git directory, and has `Repository` give it a ref again
- * (docs/internals/merging.md, "Git"). After that, `Checkouts` can tell which commit each checkout is at.
+ * (docs/internals/units.md, "Git"). After that, `Checkouts` can tell which commit each checkout is at.
  *
  * Most displaced tips are in conflict copies. The others leave no trace in the tree, so they are noted in the index, in
  * the transaction that applies the change:

@@ -1,5 +1,5 @@
 /**
- * Gives the commits that a merge has displaced in one git directory a ref again (docs/internals/merging.md, "Git").
+ * Gives the commits that a merge has displaced in one git directory a ref again (docs/internals/units.md, "Git").
  *
  * It never replaces a ref, so it cannot overwrite a ref that git is writing. The names that it chooses depend only on
  * the tree, so two devices that do this at once make the same changes.

@@ -1,7 +1,7 @@
 /**
  * Decides which removals make up one deletion. A file system sees `rm -rf` only as a series of single removals, so the
  * decision rests on their times. When in doubt it includes a removal: an extra file does less harm than a missing one.
- * docs/internals/upkeep.md states the rules.
+ * docs/internals/history.md states the rules.
  */
 import type { Removal } from './removals.js'
 

@@ -1,5 +1,5 @@
 /**
- * Keeps the recorded pairs of a journal and a database (docs/internals/merging.md, "Pairs"). A pair names two versions
+ * Keeps the recorded pairs of a journal and a database (docs/internals/units.md, "Pairs"). A pair names two versions
  * that lay side by side on the device that made an op. That stays true in any order of the entries, so a row is never
  * undone, and it outlasts finality for as long as its journal exists.
  */

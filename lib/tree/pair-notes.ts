@@ -1,6 +1,6 @@
 /**
  * The one place that decides which database a journal belongs to. Whenever an op of this device changes or names one of the
- * two, it records the versions that then lie side by side (docs/internals/merging.md, "Pairs"). It goes by names alone.
+ * two, it records the versions that then lie side by side (docs/internals/units.md, "Pairs"). It goes by names alone.
  */
 import { MAX_PAIRS, type Pair, type Source } from '../log/facts.js'
 import { isFactual, type ContentOp, type FactualOp, type Op, type RenameOp, type UnlinkOp } from '../log/ops.js'

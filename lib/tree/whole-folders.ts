@@ -1,4 +1,4 @@
-/** Finds whole folders in the tree, and describes the saved versions of them (docs/internals/merging.md). */
+/** Finds whole folders in the tree, and describes the saved versions of them (docs/internals/units.md). */
 import type { Clock } from '../clock.js'
 import type { Op, XattrOp } from '../log/ops.js'
 import { isConflictName } from './conflict-name.js'

@@ -1,5 +1,5 @@
 /**
- * Decides what becomes of this device's versions of checkouts (docs/internals/merging.md, "Checkouts on different branches"). If
+ * Decides what becomes of this device's versions of checkouts (docs/internals/units.md, "Checkouts on different branches"). If
  * another device has switched to another branch, a version is either restored in the work tree, or listed beside it. It is
  * deleted otherwise. Invariant: a switch does not become final while its version is due, so a restart finds the same ops.
  */

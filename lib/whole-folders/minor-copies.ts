@@ -1,5 +1,5 @@
 /**
- * Settles the conflict copies of minor files (docs/internals/merging.md, "Whole folders"). Those of caches and locks are
+ * Settles the conflict copies of minor files (docs/internals/units.md, "Whole folders"). Those of caches and locks are
  * removed. Of two records of the working files, one that was only refreshed gives way. Any doubt leaves the conflict.
  */
 import { isDfsError } from '../errors.js'

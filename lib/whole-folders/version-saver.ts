@@ -1,6 +1,6 @@
 /**
  * Saves this device's version of a whole folder, just before a concurrent change is merged into it
- * (docs/internals/merging.md, "Whole folders"). The version takes the folder's place, so the merge mixes only a folder that
+ * (docs/internals/units.md, "Whole folders"). The version takes the folder's place, so the merge mixes only a folder that
  * has been put aside. The change waits in the inbox until then, so a crash only repeats the copying.
  *
  * No version is saved if this device has deleted the folder or does not have its marker yet, or if a move has left the

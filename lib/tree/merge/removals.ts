@@ -1,6 +1,6 @@
 /**
  * Keeps removed content removed when a merge has put it under another name. This matters most for a database's
- * journal, which would undo later commits (docs/internals/merging.md, "Databases and their journals").
+ * journal, which would undo later commits (docs/internals/units.md, "Databases and their journals").
  */
 import type { RenameOp, UnlinkOp } from '../../log/ops.js'
 import { splitSuffix } from '../companions.js'

@@ -2,7 +2,7 @@
  * Keeps the invariant that a journal lies beside the version of the database that is recorded for it. A merge names the two
  * independently, and may drop either. The device that has recorded the pair restores it, or any other if that device has been
  * set aside or removed. This happens before the conflict is final, while replaced versions can still be recreated
- * (docs/internals/merging.md, "Pairs").
+ * (docs/internals/units.md, "Pairs").
  */
 import { inodeBelow } from '../../git/directories.js'
 import { CausalEngine } from '../../order/causal/engine.js'
