@@ -51,6 +51,7 @@ import { digestOf } from './extent-digest.js'
 import { extentsOf, hasSameContent, rootOf } from './seen-file.js'
 import { changed, type Outcome, type Tree, type TreeSealer } from './tree.js'
 import type { Named } from './undo-record.js'
+import { USE } from './uses.js'
 
 export class HorizonState implements MergeState {
   readonly #tree: Tree
@@ -161,7 +162,10 @@ export class HorizonState implements MergeState {
   }
 
   predecessorOf(ino: number): number {
-    const succession = this.#known(this.#order.to.unsettled.namings.successionsBy(this.#noted(ino), this.#id)).at(0)
+    const successions = this.#order.to.unsettled.namings.successionsBy(this.#noted(ino), this.#id)
+    // A new op has seen everything, so all of that is before its horizon. It must search once a late entry lowers this.
+    if (!successions) this.#rows.recorder?.uses.add(USE.beforeHorizon, 0)
+    const succession = this.#known(successions ?? []).at(0)
     return succession === undefined ? 0 : this.rulesOf(succession)!.predecessor!.ino
   }
 

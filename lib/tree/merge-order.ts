@@ -10,8 +10,8 @@ export interface Namings {
   /** Those that put a name into the directory `dir`. */
   in(dir: number, id: number): number[]
   attributeChangesOf(ino: number, id: number): number[]
-  /** Those that give the new file `ino` the name of another. A new op of this device has no need of them, and gets none. */
-  successionsBy(ino: number, id: number): number[]
+  /** Those that give the new file `ino` the name of another. Undefined for a new op of this device, which need not search. */
+  successionsBy(ino: number, id: number): number[] | undefined
 }
 
 /** The ops that are not final yet on this device. */

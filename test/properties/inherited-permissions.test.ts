@@ -128,3 +128,8 @@ test('a change of a union does not open the half that has another owner or ACL',
   t.is(folderAfter('1 pull 2, 1 chmod d 0o750'), '750:0')
   t.is(folderAfter('1 pull 2, 1 chown d 5'), '700:5')
 })
+
+test('the device that restricts a save also restricts the earlier version whose move arrives late', (t) => {
+  const saves = [byRename(2), byRename(3)].flatMap((save) => parse(save).map((step) => `1 ${step}`))
+  t.is(permissionsAfter(`${FILE}, ${saves.join(', ')}, 1 forget, 2 mv f g, 1 chmod f 0o600`), '1=600 3=600')
+})

@@ -36,8 +36,8 @@ export class TailNamings implements Namings {
     return this.#before(this.#attributeChanges, ino, id)
   }
 
-  successionsBy(ino: number, id: number): number[] {
-    return this.#timeline.findOp(id) ? this.#before(this.#successions, ino, id) : []
+  successionsBy(ino: number, id: number): number[] | undefined {
+    return this.#timeline.findOp(id) ? this.#before(this.#successions, ino, id) : undefined
   }
 
   clear(): void {
