@@ -75,8 +75,10 @@ async function* changesFrom(
 ): AsyncGenerator<Change> {
   const { db, history } = host
   const pause = slicer()
+  // After a resync, a folder's log also has the births that are dated before the start of the history.
+  const isInRange = (tMs: number): boolean => tMs >= history.fromMs || wantsBirths(wanted)
   for (const change of tail.newestFirst(finalMs)) {
-    if (change.tMs >= history.fromMs) yield change
+    if (isInRange(change.tMs)) yield change
     await pause()
   }
   history.flush()
@@ -93,7 +95,7 @@ async function* changesFrom(
       floor = undefined
     }
     for (const [n, tMs, sinceMs, ...row] of select.all(Math.max(first, to - PAGE_ROWS.value), to) as StoredRow[]) {
-      if (tMs >= history.fromMs) yield toChange(row, tMs, sinceMs, n)
+      if (isInRange(tMs)) yield toChange(row, tMs, sinceMs, n)
       await pause()
     }
     await pause()
@@ -151,10 +153,14 @@ function filterOf(wanted: Wanted): string {
     WHERE o.n BETWEEN h.n - ${OP_ROWS} AND h.n + ${OP_ROWS} AND o.op = h.op AND +o.ino IN (${folders}))`
 }
 
+function wantsBirths(wanted: Wanted): wanted is { bornIn: number } {
+  return typeof wanted === 'object' && 'bornIn' in wanted
+}
+
 /** `steps` are all those of its op. */
 function isWanted(step: Step, steps: Step[], wanted: Wanted): boolean {
   if (wanted === 'all') return true
-  if (typeof wanted === 'object' && 'bornIn' in wanted) return step.what === 'birth'
+  if (wantsBirths(wanted)) return step.what === 'birth'
   if (step.what !== 'name' || step.was === 0) return false
   if (wanted === 'departures') return true
   if ('leaving' in wanted) return wanted.leaving.includes(step.ino)
@@ -175,7 +181,7 @@ interface Start {
 async function readTail(host: FeedHost, wanted: Wanted): Promise<Start> {
   const { engine, history, journal } = host
   const pause = slicer()
-  const hasFiles = wanted === 'all' || (typeof wanted === 'object' && 'bornIn' in wanted)
+  const hasFiles = wanted === 'all' || wantsBirths(wanted)
   for (;;) {
     journal.commit()
     const { revision } = engine
