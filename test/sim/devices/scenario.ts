@@ -236,7 +236,12 @@ export async function settle(world: World, isOpen = false): Promise<void> {
     return world.honest.every((d) => d.live) && hasSettled(world)
   }
   if (!await world.run(world.net.nowMs + HEAL_MS, isEqual)) world.violated(`${HEAL_MS / 1000} s after everything was healed: ${unsettled(world)}`)
-  await world.run(world.net.nowMs + STATE_MS * (world.isSlow ? 10 : 1))
+  const opCounters = () => String(world.honest.map((d) => d.live && d.s.replica.journal.nextOpCounter))
+  // Finality lets devices delete mixtures, and those ops need statements of their own.
+  for (let round = 0, before = ''; round < 2 && before !== opCounters(); round++) {
+    before = opCounters()
+    await world.run(world.net.nowMs + STATE_MS * (world.isSlow ? 10 : 1))
+  }
   if (!await world.run(world.net.nowMs + HEAL_MS, isEqual)) world.violated(`after the statements: ${unsettled(world)}`)
   check(world, isOpen)
   const faults = await world.units?.faults(world.honest[0]!)
