@@ -1,6 +1,7 @@
 /** Reapplies the removals, moves and links of a device that has resynced (rebase.ts), to inodes that both sides have. */
 import type { FactualOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
+import { splitJournal } from '../tree/companions.js'
 import { conflictName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import type { Outcome, Tree } from '../tree/tree.js'
@@ -66,6 +67,14 @@ export class ReappliedNames {
 
   freeName(parent: number, name: Buffer): Buffer {
     return this.lookup(parent, name) ? this.conflictName(parent, name) : name
+  }
+
+  /** `name`, or a conflict name if a journal of that name would belong to a database. */
+  nameWithoutDatabase(parent: number, name: Buffer): Buffer {
+    const { deviceName, clock } = this.#host.replica
+    const isTaken = (one: Buffer): boolean =>
+      [one, splitJournal(one)?.stem].some((other) => other && this.lookup(parent, other))
+    return isTaken(name) ? conflictName(name, deviceName, clock.nowMs() / 1000, isTaken) : name
   }
 
   conflictName(parent: number, name: Buffer): Buffer {

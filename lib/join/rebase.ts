@@ -24,6 +24,7 @@ import { Places } from '../offline-work/places.js'
 import type { Replica } from '../replica/replica.js'
 import type { Database } from '../store/index/database.js'
 import { COMPANIONS, withSuffix } from '../tree/companions.js'
+import { hasEndedTransaction, isPartedJournal } from './former-journals.js'
 import { closedLike, permissionsOf } from '../tree/inode-permissions.js'
 import { closedBy, letsOwnerIn, readingBits } from '../tree/permissions.js'
 import { closeVersion } from '../tree/close-version.js'
@@ -308,7 +309,8 @@ class Rebase {
     const isUnseen = () => (now.isDir ? !this.#old.now(ino) : !this.#wasSeen(now.version))
     const theirs = fields.size + xattrs.size > 0 && isUnseen() ? permissionsOf(this.#m.tree, now) : undefined
     if (was.isFile && now.isFile && !this.#contests.ours.has(ino) && this.#changes.isChangedHere(was)) {
-      if (this.#old.isEqual(was, now)) { if (this.#extends(was, now)) fields.add('mtime') } else if (this.#isOnlyAppendedTo(was)) this.#append(appended, was, now)
+      if (this.#extends(was, now) && hasEndedTransaction(this.#old, was, this.#m.tree, now)) this.#write(was, now.ino)
+      else if (this.#old.isEqual(was, now)) { if (this.#extends(was, now)) fields.add('mtime') } else if (this.#isOnlyAppendedTo(was)) this.#append(appended, was, now)
       else if (this.#extends(was, now) && !this.#changes.others.has(ino)) this.#write(was, now.ino, new ReadableContent(this.#old, this.#m).over(was, now, this.#changes.clonedChunks))
       else this.#write(was, now.ino)
     }
@@ -450,7 +452,8 @@ class Rebase {
     const touched = this.#changes.touched.get(was.ino)
     const copy = was.isFile ? new ReadableContent(this.#old, this.#m).of(was, touched?.isAppended ? touched.appended : []) : undefined
     // A part of the file must not pass for all of it.
-    const called = copy?.isPart ? this.#places.conflictName(parent, name) : this.#places.freeName(parent, name)
+    const free = copy?.isPart ? this.#places.conflictName(parent, name) : this.#places.freeName(parent, name)
+    const called = isPartedJournal(this.#old.tree, was) ? this.#places.nameWithoutDatabase(parent, free) : free
     // The folders above may not have their permissions yet, so each file is closed on its own instead.
     const original = originalOf(this.#old.tree, was, [], { keepsMarks: true })
     const ino = begun && begun.nlink > 0 ? begun.ino : this.#create(original, parent, called, key, exceptions)

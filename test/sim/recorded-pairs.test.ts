@@ -215,3 +215,42 @@ longTest('devices that meet in changing pairs lose no transaction', async (t) =>
   for (let seed = 1; seed <= 40; seed++) synced += (await runDatabases(seed, PLAIN)).counts['wal fsynced'] ?? 0
   t.ok(synced > 0)
 })
+
+test('a resync puts a log that has lost its database beside no other', async (t) => {
+  const { devices, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd', 'dan'])
+  const [ada, bob, cyd, dan] = devices
+  for (const device of [bob, cyd]) await writeAlone(device, '-wal')
+  await copyIn(ada, `${FOLDER}/app (conflict, bob, 2024-01-01).db`)
+  for (const device of [bob, cyd]) await meet(dan, device)
+  t.ok(await new Process(cyd, 4).exists(`${FOLDER}/app (conflict, bob, 2024-01-01).db-wal`))
+  await resync(cyd, ada, meet)
+  t.alike(await versionsOn(cyd), ['ada with nobody', 'nobody with cyd'])
+})
+
+test('a resync repeats a commit whose pages the others have already, so that a rollback conflicts with it', async (t) => {
+  const { devices, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob'])
+  const [ada, bob] = devices
+  for (const suffix of ['-wal', ''] as const) await writeAlone(bob, suffix)
+  await meet(ada, bob)
+  const databaseOn = (d: SimDevice) =>
+    d.s.replica.tree.get(MAIN.split('/').reduce((dir, name) => d.lookup(dir, name), ROOT_INO))!
+  const pending = databaseOn(ada).version
+  await meet()
+  // dfs marks a commit with an empty write.
+  const { ino, version: base, size, mtime: sec } = databaseOn(bob)
+  const times = { mtime: { sec, nsec: 0 }, ctime: { sec, nsec: 0 } }
+  await bob.s.replica.engine.submit({
+    type: 'content',
+    ino,
+    base,
+    cut: Infinity,
+    size,
+    chunks: [],
+    pieces: [],
+    ...times,
+  })
+  await run(bob, (process) => process.unlink(LOG))
+  await resync(bob, ada, meet)
+  t.alike(await versionsOn(ada), ['bob with nobody'])
+  t.not(databaseOn(ada).version, pending)
+})

@@ -1,0 +1,21 @@
+/** Tells a resync what the journals of the former tree mean for their databases. */
+import type { Inode } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
+import type { FormerIndex } from './former-index.js'
+import { mainName } from './members.js'
+import { namesOf } from './reapply-names.js'
+
+/** Whether this is a journal that a merge has taken from its database. It would corrupt any other that it came to lie beside. */
+export function isPartedJournal(tree: Tree, file: Inode): boolean {
+  if (!file.isFile || !tree.rows.pairs.of(file.version).at(0)?.database) return false
+  return namesOf(tree, file).every((place) => mainName(tree, place).equals(place.name))
+}
+
+/**
+ * Whether the others have the contents of the database `was`, but only as part of a transaction that this device has since
+ * committed. The commit needs a write, or a program that rolls their copy back meanwhile would cause no conflict.
+ */
+export function hasEndedTransaction(old: FormerIndex, was: Inode, tree: Tree, now: Inode): boolean {
+  const isPending = tree.rows.pairs.latestOf(now) !== undefined
+  return isPending && old.tree.rows.pairs.journalsOf(was).length === 0 && old.isEqual(was, now)
+}
