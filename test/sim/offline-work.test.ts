@@ -116,7 +116,8 @@ async function runSeed(t: Assert, seed: number): Promise<void> {
   // A folder that comes back from the trash and finds its name taken is listed with a notice, and not as a conflict.
   const returned = cyd.s.drive!.offlineWork.notices.list().filter(({ kind }) => kind === 'returned')
   const isListed = (at: string) =>
-    listed.includes(at) || returned.some(({ path }) => path.includes(' (conflict, ') && at.startsWith(`${path}/`))
+    listed.includes(at) ||
+    returned.some(({ path }) => path.includes(' (conflict, ') && at.startsWith(`${path.toString()}/`))
   for (const [n, [save, change]] of pairs.entries()) {
     const path = `/${n}/${(/mv d\/f (s\/f)$/.exec(save) ?? /(?:write|append) (d\/[fns]\S*) T/.exec(save))?.[1] ?? 'd/f'}`
     const holders = [...files].flatMap(([at, text]) => (text.includes(`saved ${n}\n`) ? at : []))
