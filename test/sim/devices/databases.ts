@@ -2,6 +2,7 @@
  * Three to five devices use only the two databases, and meet in changing pairs. A device therefore often merges versions
  * whose writers do not know of the conflict yet. One device may be restored, or be set aside and return late or never.
  */
+import { isDfsError } from '../../../lib/errors.js'
 import type { SimDevice } from './device.js'
 import { settle, type Options, type Result } from './scenario.js'
 import { FINAL_MS } from './scripted.js'
@@ -69,7 +70,15 @@ async function play(world: World): Promise<void> {
       world.goes(odd)
     }
     await wait(15_000)
-    others[0].s.replica.roster.setAside(odd.publicKey)
+    const setAside = (): unknown => others[0].s.replica.roster.setAside(odd.publicKey)
+    try {
+      setAside()
+    } catch (error) {
+      // A device that has never heard from the other counts from the first attempt, and asks the user to try again.
+      if (!isDfsError(error, 'EBUSY')) throw error
+      await wait(6000)
+      setAside()
+    }
     await wait(FINAL_MS)
   }
   net.heal()
