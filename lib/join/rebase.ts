@@ -367,7 +367,7 @@ class Rebase {
     const free = isTaken(stem) ? conflictName(stem, deviceName, clock.nowMs() / 1000, isTaken) : stem
     const name = place ? tree.openName(place.key, place.name) : free
     for (const [suffix, was] of files) {
-      const called = withSuffix(name, suffix)
+      const called = suffix === '' ? this.#nameAlone(was, parent, name) : withSuffix(name, suffix)
       const copy = tree.get(this.#make(was, parent, called.length <= MAX_NAME_BYTES ? called : this.#places.conflictName(parent, withSuffix(stem, suffix))) ?? 0)
       // The others may have made the file private, or moved it into a private folder.
       if (copy && theirs) this.#close(copy, closedLike(tree, theirs, tree, copy))
@@ -428,13 +428,18 @@ class Rebase {
         made = there.ino
       } else if (made === undefined) {
         if (there && isChanged && !this.#made.has(was.ino) && !this.#contests.theirs.has(there.ino) && this.#common.mayReplace(was, there) && !this.#old.isEqual(was, there)) this.#write(was, there.ino)
-        made = there && !this.#made.has(was.ino) && this.#old.isEqual(was, there) ? there.ino : this.#make(was, dir, name)
+        made = there && !this.#made.has(was.ino) && this.#old.isEqual(was, there) ? there.ino : this.#make(was, dir, this.#nameAlone(was, dir, name))
         if (made === undefined) return
       } else if (there?.ino !== made) {
         this.#writer.link(made, { parent: dir, name: this.#places.freeName(dir, name) }, [])
       }
     }
     if (made !== undefined && was.nlink > 1) this.#keepPrivate(was, this.#m.tree.get(made)!)
+  }
+
+  /** The name for a file that is not made as the journal of a database. */
+  #nameAlone(was: Inode, parent: number, name: Buffer): Buffer {
+    return isPartedJournal(this.#old.tree, was) ? this.#places.nameWithoutDatabase(parent, name) : name
   }
 
   /** Whether `was` is a log that was new when this store was copied, and `there` may be the original's. */
@@ -452,8 +457,7 @@ class Rebase {
     const touched = this.#changes.touched.get(was.ino)
     const copy = was.isFile ? new ReadableContent(this.#old, this.#m).of(was, touched?.isAppended ? touched.appended : []) : undefined
     // A part of the file must not pass for all of it.
-    const free = copy?.isPart ? this.#places.conflictName(parent, name) : this.#places.freeName(parent, name)
-    const called = isPartedJournal(this.#old.tree, was) ? this.#places.nameWithoutDatabase(parent, free) : free
+    const called = copy?.isPart ? this.#places.conflictName(parent, name) : this.#places.freeName(parent, name)
     // The folders above may not have their permissions yet, so each file is closed on its own instead.
     const original = originalOf(this.#old.tree, was, [], { keepsMarks: true })
     const ino = begun && begun.nlink > 0 ? begun.ino : this.#create(original, parent, called, key, exceptions)
