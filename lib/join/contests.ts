@@ -277,9 +277,12 @@ export class Contests {
   #isDatabaseContested(files: Members, { own, rivals, moved, isReplaced }: Counterpart, fits: boolean): boolean {
     const isMispaired = this.#dropForeignJournals(files).some((suffix) => rivals.has(suffix))
     if (!fits || isMispaired) return true
-    const isRemoved = !own && !this.#host.changes.touched.get(files.get('')!.ino)?.isCreated
+    const touched = this.#host.changes.touched.get(files.get('')!.ino)
+    const isRemoved = !own && !touched?.isCreated
     const isTouched = (one: Inode): boolean => this.theirs.has(one.ino) || this.#isTouchedThere(one)
-    const hasChanged = isReplaced || isRemoved || [...rivals.values(), ...moved.values()].some(isTouched)
+    // A move by a third device is not reapplied, so the journals would get the names of a database that stays elsewhere.
+    const isElsewhere = own && own.ino !== rivals.get('')?.ino && !touched?.isNamed
+    const hasChanged = isReplaced || isRemoved || isElsewhere || [...rivals.values(), ...moved.values()].some(isTouched)
     return hasChanged && !this.#areEqual(files, rivals)
   }
 

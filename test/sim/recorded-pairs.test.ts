@@ -254,3 +254,14 @@ test('a resync repeats a commit whose pages the others have already, so that a r
   t.alike(await versionsOn(ada), ['bob with nobody'])
   t.not(databaseOn(ada).version, pending)
 })
+
+test('a resync keeps two checkpoints of other devices with their own logs', async (t) => {
+  const { devices, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd', 'dan'])
+  const [ada, bob, cyd, dan] = devices
+  for (const device of [cyd, dan]) await writeAlone(device, '-wal')
+  for (const device of [dan, cyd]) await writeAlone(device, '')
+  for (const device of [cyd, dan]) await meet(bob, device)
+  t.alike(await versionsOn(bob), ['cyd with cyd', 'dan with dan'])
+  await resync(bob, ada, meet)
+  t.alike(await versionsOn(bob), ['cyd with cyd', 'dan with dan', 'nobody with nobody'])
+})
