@@ -3,9 +3,11 @@
  * (rebase.ts). Otherwise a stolen device could destroy what only this device had, or have its own changes reapplied under
  * this device's name.
  *
- * An op is undone unless a later op that stays has changed the same rows. Final ops have no undo records, and stay too.
+ * An op is undone unless a later op that stays has changed the same rows. A mere change of attributes does not count, or it
+ * would keep the late writes to a database but not those to its journal. Final ops have no undo records, and stay too.
  */
-import { INO_HIGH } from '../log/ops.js'
+import { INO_HIGH, type SetAttrOp } from '../log/ops.js'
+import type { Inode } from '../tree/inode.js'
 import { decodeUndo, type Image, type UndoRecord } from '../tree/undo-record.js'
 import { undo } from '../tree/undo.js'
 import type { FormerIndex } from './former-index.js'
@@ -17,18 +19,41 @@ export function undoRejected(old: FormerIndex): void {
   const entries = sql.prepare('SELECT key, id, inc, seq, first FROM placed ORDER BY key DESC, id DESC').raw(true).all()
   const undoOf = sql.prepare('SELECT undo FROM placed WHERE key = ? AND id = ?').pluck()
   const changed = new Set<string>()
+  const attributes = new Map<number, Partial<Inode>>()
   sql.exec('BEGIN')
   for (const [key, id, inc, seq, first] of entries as [number, Buffer, number, number, number][]) {
     const records = decodeUndo(undoOf.get(key, id) as Buffer)
-    const ops = tree.rows.repacks.size > 0 ? old.readableOps(inc, seq) : []
+    const ops = old.readableOps(inc, seq)
     for (let i = records.length - 1; i >= 0; i--) {
+      const [op, record] = [ops.at(i), records[i]]
       // A member's repack of a rejected write is no reason to keep that write.
-      const isUnwanted = isRejected(inc * INO_HIGH + first + i) || ops[i]?.type === 'repack'
-      if (isUnwanted && !isBuiltOn(records[i], changed)) undo(tree.rows, records[i])
-      else for (const image of records[i]) changed.add(rowOf(image))
+      const isUnwanted = isRejected(inc * INO_HIGH + first + i) || op?.type === 'repack'
+      if (isUnwanted && !isBuiltOn(record, changed)) undo(tree.rows, record)
+      else if (!isUnwanted && op?.type === 'setattr' && record.every((image) => image.t === 'inode'))
+        for (const { ino } of record) attributes.set(ino, { ...setBy(op, tree.get(ino)), ...attributes.get(ino) })
+      else for (const image of record) changed.add(rowOf(image))
     }
   }
+  for (const [ino, values] of attributes) {
+    const inode = tree.get(ino)
+    if (!inode) continue
+    tree.rows.touch(inode)
+    Object.assign(inode, values)
+  }
   tree.rows.flush()
+}
+
+/** The present values of the attributes that an op has set. */
+function setBy(op: SetAttrOp, inode: Inode | undefined): Partial<Inode> {
+  if (!inode) return {}
+  const { mode, uid, gid, atime, atimeNs, mtime, mtimeNs } = inode
+  return {
+    ...(op.mode !== undefined && { mode }),
+    ...(op.uid !== undefined && { uid }),
+    ...(op.gid !== undefined && { gid }),
+    ...(op.atime && { atime, atimeNs }),
+    ...(op.mtime && { mtime, mtimeNs }),
+  }
 }
 
 /** All rows of an inode count as one. Changes of a directory's names are independent of each other. */

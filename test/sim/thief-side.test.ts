@@ -11,6 +11,7 @@ import { dump } from './devices/dump.js'
 import { SimKeeper } from './devices/keeper.js'
 import type { Liar } from './devices/liar.js'
 import { FINAL_MS, put } from './devices/scripted.js'
+import { devicesWithDatabase, FOLDER, versionsOn } from './devices/scripted-databases.js'
 import { World } from './devices/world.js'
 
 async function start<Third extends SimDevice | SimKeeper>(t: Assert, addThird: (world: World) => Third) {
@@ -130,4 +131,24 @@ test('two removers do not get late changes of their own targets from a third dev
   t.absent([ada, cyd, eve].some(({ s }) => s.replica.removedLogs.hasRejected))
   t.ok(['ada', 'cyd', 'eve'].every((name) => ada.lookup(ROOT_INO, name)))
   for (const d of [cyd, eve]) t.alike(dump(d), dump(ada))
+})
+
+test('a change of attributes does not pair a late checkpoint with the earlier log', async (t) => {
+  const { devices, meet, wait, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+  const [ada, bob, cyd] = devices
+  await meet()
+  remove(ada, bob)
+  for (const suffix of ['-wal', ''] as const) await writeAlone(cyd, suffix)
+  await meet(bob, cyd)
+  for (const suffix of ['-wal', ''] as const) await writeAlone(bob, suffix)
+  await meet(bob, cyd)
+  const databaseOn = (d: SimDevice) =>
+    `${FOLDER}/app.db`.split('/').reduce((dir, name) => d.lookup(dir, name), ROOT_INO)
+  cyd.submit({ type: 'setattr', ino: databaseOn(cyd), mode: 0o600, ctime: cyd.clock.now() })
+  ada.world.removed(bob)
+  await meet(ada, cyd)
+  await wait(FINAL_MS)
+  t.ok(hasResynced(cyd))
+  t.alike(await versionsOn(ada), ['cyd with cyd'])
+  t.is(ada.s.replica.tree.get(databaseOn(ada))!.mode & 0o777, 0o600)
 })
