@@ -8,8 +8,9 @@ The normal way to restore is `dfs join --from`. This script is for when you cann
 run dfs. It needs Python 3.8, libsodium, and a full or read-only key. It follows
 docs/internals/formats.md, and only reads the backup.
 
-It authenticates all data, but does not verify who signed a set: someone who has a
-read-only or a removed key, and can write to the backup, could have forged one.
+It authenticates all data, and passes over the sets that a device which was removed
+before you got your key could have added. It verifies no signatures, so it trusts
+anyone who has had a key and can alter the existing objects of the backup.
 
 Keep this script with your key, not in the backup. Anyone who can change the script
 can steal the key.
@@ -59,7 +60,7 @@ TABLES = {  # number: name, columns, indexed columns
     27: ("repack", "n, op, ino, chunk", "chunk"),
     28: ("repack_source", "n, off, len, chunk, coff", "n, off"),
 }
-Head = namedtuple("Head", "format complete snapshot pieces parts packs")
+Head = namedtuple("Head", "format current complete snapshot pieces parts packs")
 Inode = namedtuple("Inode", "ino mode nlink uid gid size atime atime_ns mtime mtime_ns")
 INODE_COLUMNS = ", ".join(Inode._fields)
 
@@ -276,9 +277,13 @@ class Keys:
         self.secrets: dict[bytes, bytes] = {}  # read secrets, by epoch
         self.carried: dict[bytes, set] = {}  # sealed secrets, by the epoch that opens them
         self.learn(self.first)
+        # The epoch of the key's ticket, and later ones. Devices that were removed before then know none of them.
+        self.current = {key[-24:-16]} if key[1] else set()
 
-    def learn(self, secret: bytes) -> None:
-        self.secrets[kdf(kdf(secret, b"dfs-stor"), b"dfsepoch")[:8]] = secret
+    def learn(self, secret: bytes) -> bytes:
+        epoch = kdf(kdf(secret, b"dfs-stor"), b"dfsepoch")[:8]
+        self.secrets[epoch] = secret
+        return epoch
 
     def add_record(self, data: bytes) -> None:
         """Open this key's boxes in a membership record, and keep its carried secrets."""
@@ -297,11 +302,18 @@ class Keys:
                     self.learn(open_box(self.pairs[member], box))
 
     def open_carried(self) -> None:
+        earlier: dict[bytes, set] = {}
         while ready := self.carried.keys() & self.secrets.keys():
             epoch = ready.pop()
             for other, _, sealed in self.carried.pop(epoch):
                 with suppress(Unreadable):
-                    self.learn(unseal(self.get(epoch, b"dfscarry"), sealed[:24], sealed[24:], other)[:32])
+                    secret = unseal(self.get(epoch, b"dfscarry"), sealed[:24], sealed[24:], other)[:32]
+                    earlier.setdefault(epoch, set()).add(self.learn(secret))
+        while later := {epoch for epoch in earlier.keys() - self.current if earlier[epoch] & self.current}:
+            self.current |= later
+
+    def is_current(self, epoch: bytes) -> bool:
+        return not self.current or epoch in self.current
 
     def get(self, epoch: bytes, context: bytes) -> bytes:
         return kdf(self.secrets.get(epoch, self.first), context)
@@ -405,7 +417,7 @@ class Backup:
             parts, packs = r.objects(), r.objects()
             require(snapshot.take(1) == b"\1", NEWER)
             _drive, _signer, snapshot_id, _ = snapshot.take(32), snapshot.blob(), snapshot.take(16), snapshot.uint()
-            return Head(r.format, complete, snapshot_id, snapshot.uint(), parts, packs)
+            return Head(r.format, self.keys.is_current(data[:8]), complete, snapshot_id, snapshot.uint(), parts, packs)
 
     def verify(self, head: Head) -> None:
         """Authenticate the metadata of a set, without reading a shared part twice."""
@@ -770,7 +782,7 @@ def list_sets(backup: Backup) -> int:
         try:
             head = backup.head(set_id)
             backup.verify(head)
-            note = "" if head.complete else "  incomplete"
+            note = ("" if head.complete else "  incomplete") + ("" if head.current else "  older than the key")
         except Unreadable as error:
             note = f"  unreadable: {error}"
         print(f"{set_id}  {set_time(set_id)}{note}", flush=True)
@@ -793,14 +805,22 @@ def load_set(backup: Backup, wanted: str | None) -> Tree:
     if not sets:
         raise Fatal(f"There is no set {wanted}. Use --list to see the sets.")
     try:
+        passed = []
         for set_id in sets:
-            if backup.head(set_id).complete:
+            head = backup.head(set_id)
+            if head.complete and (wanted or head.current):
                 break
+            passed.append((set_id, head.current))
         else:
-            set_id = sets[0]
-            say(f"Set {set_id} is incomplete." if wanted else "All sets are incomplete. Using the newest one.")
-        for newer in sets[:sets.index(set_id)]:
-            say(f"Passing over a newer set that is incomplete. To restore it, add --set {newer}")
+            usable = [other for other, current in passed if wanted or current]
+            if not usable:
+                raise Fatal("All sets are older than this key, so a removed device could have forged them. "
+                            "Choose one that you trust with --list and --set.")
+            set_id = usable[0]
+            say(f"Set {set_id} is incomplete. Use --list to see the others.")
+        for newer, current in passed[:sets.index(set_id)]:
+            problem = "is incomplete" if current else "a removed device could have added"
+            say(f"Passing over a newer set that {problem}. To restore it, add --set {newer}")
         tree = Tree(backup, backup.head(set_id))
     except Unreadable as error:
         raise Fatal(f"Cannot restore the set: {error}. Nothing was written. {suggest_set(backup, set_id)}") from None

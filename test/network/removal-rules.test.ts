@@ -1,7 +1,7 @@
 /** The confirmed list, the move from release 9a4394ee, and storage that a thief can write to. */
 import test, { type Assert } from 'brittle'
 import { randomBytes } from 'node:crypto'
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { globSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { FollowPlan, RemovalPlan } from '../../lib/api.js'
 import { Drive } from '../../lib/drive.js'
@@ -11,6 +11,8 @@ import { ChunkSealer, sealedLength } from '../../lib/seal/chunk.js'
 import { backedUpDrive, FolderTarget, restored } from '../helpers/backups.js'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
 import { fillRecords } from '../helpers/members.js'
+import { need } from '../helpers/programs.js'
+import { REPOSITORY, run } from '../helpers/run.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { first, joined, LOCAL, read, storing, write } from '../helpers/storing.js'
 import { listing, Thief } from '../helpers/thief.js'
@@ -136,7 +138,7 @@ test('a joining device takes the snapshot of a removed device only on request', 
 test('a restore passes over a set that a removed device has added', async (t) => {
   const anna = await first(t)
   const lost = await joined(t, anna)
-  const { address } = new FolderTarget(t)
+  const { address, dir } = new FolderTarget(t)
   const { device } = await lost.drive.status()
   await lost.stop()
   await anna.drive.removeDevice(device)
@@ -149,6 +151,16 @@ test('a restore passes over a set that a removed device has added', async (t) =>
   const forged = await stolen.runBackup('usb')
   const result = await restored(t, key, { address })
   t.alike([result.set, result.setsOfRemoved], [set, [forged.set]])
+
+  need('python3')
+  const extract = () =>
+    run('python3', [join(REPOSITORY, 'docs/examples/dfs-extract.py'), dir, scratchDir(t)], { input: key })
+  const { stderr } = await extract()
+  t.ok(stderr.includes(`Restoring set ${set.id}`) && stderr.includes(`--set ${forged.set.id}`), stderr)
+  for (const head of globSync(`${dir}/*/sets/${set.id}`)) rmSync(head)
+  for (const part of globSync(`${dir}/*/metadata/${set.id}*`)) rmSync(part)
+  const refused = await extract()
+  t.alike([refused.code, refused.stderr.includes('could have forged')], [1, true], refused.stderr)
 })
 
 test('a chunk that was sealed again in a back end is never read, also after its segment is back', async (t) => {
