@@ -71,6 +71,8 @@ Examples:
   dfs --store ~/rescued join - --from-store ~/.local/share/dfs < drive.key
   ssh desk dfs key | dfs join - && dfs mount ~/drive`)
     .action((words: string[], options: Options) => run(command, async (context) => {
+      // Overwrites the arguments in the process list, where other users could read a key.
+      process.title = 'dfs join'
       if (options.fromStore !== undefined) return (await import('../rescue-store.js')).rescue(context, words, { ...options, fromStore: options.fromStore })
       const { store, deviceName, network } = context.config
       const atMs = options.at === undefined ? undefined : parseTime(options.at, Date.now())

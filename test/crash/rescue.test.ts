@@ -1,11 +1,14 @@
 /** `dfs join --from-store`: the drive's key gets the files out of a store without a usable key file. */
 import test, { type Assert } from 'brittle'
+import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { promises as fs, readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { DFS } from '../helpers/cli.js'
 import { sameTree, TestDevice, twoDevices } from '../helpers/devices.js'
 import { need } from '../helpers/programs.js'
 import { must, shell } from '../helpers/run.js'
+import { scratchDir } from '../helpers/scratch.js'
 
 const digestOf = (cwd: string) => shell("find . -type f ! -name 'lock.*' | sort | xargs md5sum", { cwd })
 
@@ -109,4 +112,18 @@ test("a copy reads the source's back end, and leaves it and the backups alone", 
   t.alike((await copy.status()).backups ?? [], [])
   await copy.unmount()
   t.is(await digestOf(outside), before)
+})
+
+test('a key that is given as an argument does not stay in the process list', async (t) => {
+  const desk = new TestDevice(t, 'desk')
+  await desk.ok('create')
+  const [key, fifo] = [(await desk.ok('key')).trim(), join(scratchDir(t), 'passphrase')]
+  await must('mkfifo', [fifo])
+  const args = [DFS, '--store', scratchDir(t), '--passphrase-file', fifo, 'join', key]
+  const child = spawn(process.execPath, args, { stdio: 'ignore' })
+  t.teardown(() => void child.kill('SIGKILL'))
+  // Opening returns once the command waits for its passphrase.
+  const writer = await fs.open(fifo, 'w')
+  t.teardown(() => writer.close())
+  t.is((await fs.readFile(`/proc/${child.pid}/cmdline`, 'utf8')).replaceAll('\0', ''), 'dfs join')
 })
