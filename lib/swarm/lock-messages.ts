@@ -5,12 +5,12 @@ import { CLAIM_MODES } from '../vfs/locks/claims.js'
 import { LOCK_ANSWERS, type LockMessage } from '../vfs/locks/delegations.js'
 import { DEVICE_BYTES, INCARNATION_BYTES } from './messages.js'
 import type { Strict } from './net/strict-reader.js'
+import { GLOBAL_ID_BYTES } from '../vfs/locks/file-key.js'
 
 /** The type bytes, which share one number space with all other messages (wire.ts). */
 export const LOCK_TYPES = { lockAsk: 36, lockAnswer: 37, lockClaim: 54 } as const
 
 const NAME_KEY_BYTES = 16
-const GLOBAL_ID_BYTES = 24
 
 /** Writes the message after its type byte. */
 export function writeLockMessage(w: Writer, m: LockMessage): void {

@@ -74,6 +74,21 @@ test('another device gets no lock of a program that has outlived its daemon', as
   t.is(await rival.do('fcntl.flock(first, fcntl.LOCK_EX)', "text('data')"), 'last words')
 })
 
+test('devices keep syncing while a program that has outlived its daemon has a database open', async (t) => {
+  const [a, b] = await pair(t, new TestDevice(t, 'anna'))
+  const [holder, rival] = [await programIn(t, a.dir), await programIn(t, b.dir)]
+  await holder.must(
+    'import sqlite3',
+    "db = sqlite3.connect('app.db')",
+    "db.executescript('PRAGMA journal_mode=WAL; CREATE TABLE t(x)') and None",
+  )
+  await a.ok('sync', '--wait')
+  await restarted(a, await killed(a))
+  await save(a.path('later'), 'text')
+  await until('the file has arrived', async () => (await fs.readFile(b.path('later'), 'utf8')) === 'text')
+  t.is(await rival.do("lock(open('app.db', O_RDWR))"), 'EAGAIN')
+})
+
 longTest('dfs restart gives no lock away in either direction, and dfs stop frees them at once', async (t) => {
   const [a, b] = await pair(t, new TestDevice(t, 'anna'))
   for (const name of ['annas', 'berts']) await save(a.path(name), '')

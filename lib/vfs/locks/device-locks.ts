@@ -21,7 +21,7 @@ import { Signal } from '../../util/signal.js'
 import { delay } from '../../util/wait.js'
 import type { Claim } from './claims.js'
 import { Delegations } from './delegations.js'
-import { includes, isSame, type FileKey } from './file-key.js'
+import { idOfName, includes, isSame, type FileKey } from './file-key.js'
 import { HeldNames } from './held-names.js'
 import type { FoundLock, LockMode, LockRequest, LockResult, MountLocks } from './mount-locks.js'
 import type { Tasks } from '../../faults/tasks.js'
@@ -149,8 +149,8 @@ export class DeviceLocks {
       return key ?? []
     })
     for (const { dir, name } of places) {
-      const key = this.#host.replica.tree.keyOf(dir, name)?.toString('latin1')
-      if (key !== undefined) keys.push({ name: key, inode: key })
+      const key = this.#host.replica.tree.keyOf(dir, name)
+      if (key) keys.push({ name: key.toString('latin1'), inode: idOfName(key) })
     }
     const reserved = { inos, keys }
     this.#reserved.add(reserved)

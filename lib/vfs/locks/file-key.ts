@@ -1,10 +1,19 @@
 /** How devices name a file to each other when they lock it, and which lock modes are compatible. */
+import { createHash } from 'node:crypto'
 import type { LockMode } from './mount-locks.js'
 
 /** A file's two identities, as latin1. Two devices that create a lock file concurrently agree only on the name. */
 export interface FileKey {
   name: string
   inode: string
+}
+
+/** The length of the global id of an inode. Other devices refuse a key whose `inode` has any other. */
+export const GLOBAL_ID_BYTES = 24
+
+/** Takes the place of an inode's id in the key of a name that need not have a file. */
+export function idOfName(name: Buffer): string {
+  return createHash('sha256').update(name).digest().toString('latin1', 0, GLOBAL_ID_BYTES)
 }
 
 export function isSame(a: FileKey, b: FileKey): boolean {

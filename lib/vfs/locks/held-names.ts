@@ -1,13 +1,10 @@
 /** Locks on paths, which need not exist. They use the same delegations as the locks of files. */
-import { createHash } from 'node:crypto'
 import type { Timers } from '../../clock.js'
 import { fail } from '../../errors.js'
 import { delay, unlessAborted } from '../../util/wait.js'
 import type { Delegations } from './delegations.js'
-import { isSame, type FileKey } from './file-key.js'
+import { idOfName, isSame, type FileKey } from './file-key.js'
 
-/** The length of the id of an inode, which both parts of a key have. */
-const KEY_BYTES = 24
 /** The holder's grace period sets the actual pace of the attempts. */
 const RETRY_MS = 10
 
@@ -31,7 +28,7 @@ export class HeldNames {
    * the reason of `signal` if that ends the wait.
    */
   async hold<T>(path: Buffer, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    const id = createHash('sha256').update(path).digest().toString('latin1', 0, KEY_BYTES)
+    const id = idOfName(path)
     const key = { name: id, inode: id }
     await unlessAborted(signal, this.#delegations.turn(key))
     while (!this.#delegations.has(key, 'write')) {
