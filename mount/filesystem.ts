@@ -328,6 +328,7 @@ export class Filesystem implements Operations {
     if (!(flags & O_TRUNC)) return this.#opened(inode, flags)
     const opened = () => this.#opened(inode, flags)
     const isShorter = inode.size > 0
+    this.#drive.posix.saves.emptying(inode, this.#programs.of(caller))
     return mapped(this.#drive.posix.setattr(ino, { size: 0, ...(killSuidGid ? { killSuidGid, keepsSgid: keeps(caller) } : {}) }), () => {
       this.#kernel.changed(ino, 0, 0, isShorter)
       return opened()

@@ -45,7 +45,7 @@ export interface RecentChanges {
 }
 
 export type SummaryKind =
-  'followed' | 'returned' | 'repositories' | 'copied' | 'withdrawn' | 'strays' | 'copies' | 'joined'
+  'followed' | 'returned' | 'repositories' | 'copied' | 'separated' | 'withdrawn' | 'strays' | 'copies' | 'joined'
 
 /** The changes of one kind that dfs has made by itself. */
 export interface SummaryLine {

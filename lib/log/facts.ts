@@ -2,6 +2,7 @@
  * What the writing device knew about an op, and nobody could deduce from it later (docs/internals/formats.md, "Facts").
  * Every kind of drive records facts. The merge rules do not read them, so they never change the result of an op.
  */
+import type { Time } from '../clock.js'
 import { fail } from '../errors.js'
 import type { Reader, Writer } from '../util/codec.js'
 
@@ -39,6 +40,7 @@ export const REASONS = [
   'journal',
   'hidden-edit',
   'stray-file',
+  'overwritten',
 ] as const
 
 export type Reason = (typeof REASONS)[number]
@@ -73,6 +75,8 @@ export interface Facts {
   source?: Source
   /** No program on the device was still writing to the file: the op completes a version. See also `CloseOp`. */
   isClosed?: boolean
+  /** The write replaces all contents, which its program had not opened. They had this modification time. */
+  overwritten?: Time
   /** Only on a drive whose changes are merged. */
   pairs?: Pair[] | undefined
 }
@@ -96,18 +100,20 @@ const REASON = 4
 const SOURCE = 8
 const IS_CLOSED = 16
 const PAIRS = 32
-const KNOWN = SUCCESSION | SAVE | REASON | SOURCE | IS_CLOSED | PAIRS
+const OVERWRITTEN = 64
+const KNOWN = SUCCESSION | SAVE | REASON | SOURCE | IS_CLOSED | PAIRS | OVERWRITTEN
 
 /** `putId` writes the number of an inode or an op. */
 export function encodeFacts(w: Writer, facts: Facts, putId: (id: number) => void): void {
-  const { succession, reason, source, isClosed, pairs } = facts
+  const { succession, reason, source, isClosed, pairs, overwritten } = facts
   w.uint(
     (succession ? SUCCESSION : 0) |
       (succession?.isSave ? SAVE : 0) |
       (reason ? REASON : 0) |
       (source ? SOURCE : 0) |
       (isClosed ? IS_CLOSED : 0) |
-      (pairs ? PAIRS : 0),
+      (pairs ? PAIRS : 0) |
+      (overwritten ? OVERWRITTEN : 0),
   )
   if (succession) for (const id of [succession.ino, succession.predecessor]) putId(id)
   if (reason) w.uint(REASONS.indexOf(reason))
@@ -117,6 +123,8 @@ export function encodeFacts(w: Writer, facts: Facts, putId: (id: number) => void
     w.uint(PARTINGS.indexOf(parting))
     for (const id of [journal.ino, journal.version, database.ino, database.version]) putId(id)
   }
+  if (overwritten) w.int(overwritten.sec)
+  if (overwritten) w.uint(overwritten.nsec)
 }
 
 /** Throws EIO for anything that `encodeFacts` does not write. */
@@ -129,6 +137,7 @@ export function decodeFacts(r: Reader, getId: () => number): Facts {
   if (flags & SOURCE) facts.source = { ino: getId(), version: getId() }
   if (flags & IS_CLOSED) facts.isClosed = true
   if (flags & PAIRS) facts.pairs = decodePairs(r, getId)
+  if (flags & OVERWRITTEN) facts.overwritten = { sec: r.int(), nsec: r.uint() }
   return facts
 }
 

@@ -58,7 +58,7 @@ export function faultOf(op: Op): Fault {
         (op.cut === Infinity || (!op.appends && isWithin(op.cut, MAX_FILE_BYTES))) &&
         (op.moved === undefined || (op.appends === true && areLinesOf(op.moved, op.size))) &&
         (op.again === undefined || (op.appends === true && op.again > 0 && isWithin(op.again, MAX_ORIGIN)))
-      return isGood ? timeFault(op.mtime, op.ctime) : 'EINVAL'
+      return isGood ? timeFault(op.mtime, op.ctime, op.facts?.overwritten) : 'EINVAL'
     }
     case 'xattr': {
       const isGood = op.mode === undefined || isWithin(op.mode, MAX_PERMISSIONS)

@@ -10,6 +10,7 @@ import type { Inode } from '../tree/inode.js'
 import { entriesOf } from '../tree/walk.js'
 import { bytesOf, isMove, type Move, type Name, type NameChange } from './recent-ops.js'
 import type { Scene } from './scene.js'
+import { isStray } from './stray-files.js'
 
 /** The reasons of the rules in this folder that move or copy somebody's files. */
 const YIELDING = new Set<Reason | undefined>([
@@ -18,6 +19,7 @@ const YIELDING = new Set<Reason | undefined>([
   'refill',
   'former-path',
   'former-name',
+  'overwritten',
   'giving-way',
 ])
 
@@ -92,11 +94,24 @@ function lossesOf({ tree, ops }: Scene, ino: number): NameChange[] {
   return losses.filter(({ id }) => !ops.isTidying(id))
 }
 
-function hasSeenAll(scene: Scene, { id }: NameChange, item: Inode): boolean {
-  const { ops } = scene
+/** Whether a removal has seen all work on a file, or in a folder. Trashing a folder has no ops on its contents. */
+function hasSeenAll(scene: Scene, removal: NameChange, item: Inode): boolean {
+  const { tree, ops } = scene
   const moves = new Set(ops.changesOf(item.ino).flatMap((change) => (isMove(change) ? change.id : [])))
-  const writes = ops.writesTo(item.ino).filter((write) => !ops.isTidying(write) && !moves.has(write))
-  return !scene.isBeingWritten(item.ino) && [item.version, ...writes].every((write) => ops.hasSeen(id, write))
+  const isSeen = ({ ino, version }: Inode): boolean => {
+    const writes = ops.writesTo(ino).filter((write) => !ops.isTidying(write) && !moves.has(write))
+    return !scene.isBeingWritten(ino) && [version, ...writes].every((write) => ops.hasSeen(removal.id, write))
+  }
+  if (!isSeen(item)) return false
+  const folders = item.isDir && removal.gained ? [item.ino] : []
+  for (const dir of folders) {
+    for (const { ino } of entriesOf(tree, dir)) {
+      const inode = tree.get(ino)!
+      if (inode.isDir) folders.push(ino)
+      if (!isSeen(inode) && !isStray(scene, inode)) return false
+    }
+  }
+  return true
 }
 
 function repeat(scene: Scene, item: Inode, place: Name, change: NameChange): void {

@@ -8,7 +8,7 @@ import type { Inode } from '../tree/inode.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import { hasSameContent, isAsDescribed, rootOf } from '../tree/seen-file.js'
 import { areForked, areRelated, isKnownDocument, movesUnseenBy, versionsOf, type Version } from './document-versions.js'
-import { bytesOf, type Name, type NameChange } from './recent-ops.js'
+import { bytesOf, isMove, type Move, type Name, type NameChange, type Step } from './recent-ops.js'
 import { presentPlace } from './replaced-paths.js'
 import type { Scene } from './scene.js'
 
@@ -21,10 +21,29 @@ interface Home {
 /** Call it for each file that another has succeeded. */
 export function joinVersions(scene: Scene, original: number): void {
   const versions = versionsOf(scene, original)
-  const home = versions.length > 1 ? homeOf(scene, versions) : undefined
+  const home = versions.length > 1 ? (misledHome(scene, original, versions) ?? homeOf(scene, versions)) : undefined
   const strays = home ? versions.filter((one) => isStray(scene, one, home.version)) : []
   for (const stray of strays) join(scene, stray, home!)
   for (const version of versions) noticeTakenPath(scene, version)
+}
+
+/**
+ * A review may have seen only the first step of a save, and let another save follow the original to its backup name. The
+ * document is then where the first save has ended.
+ */
+function misledHome(scene: Scene, original: number, versions: Version[]): Home | undefined {
+  const { ops } = scene
+  if (versions.some(({ moves }) => moves.some(({ id }) => !ops.isTidying(id)))) return undefined
+  const backups = ops.changesOf(original).filter(isMove)
+  const isMisledBy = ({ id: step, place }: Step, { id, gained }: Move): boolean =>
+    ops.areConcurrent(id, step) &&
+    backups.some((one) => ops.hasSeen(step, one.id) && ops.isSame(one.lost, place) && ops.isSame(one.gained, gained))
+  const version = versions.find(({ steps, moves }) => {
+    const others = steps.length > 0 && moves.length === 0 ? versions.flatMap((other) => other.moves) : []
+    return others.some((move) => isMisledBy(steps[0], move))
+  })
+  const place = version && placeOf(scene, version)
+  return place && { version, place }
 }
 
 /** As for a single file, the last move wins. A move by dfs gives way to any move by a person. */

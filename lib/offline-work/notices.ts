@@ -48,6 +48,16 @@ export class Notices {
     for (const { kind, ino, op, other = 0 } of notices) insert.run(kind, ino, op, other, nowMs)
   }
 
+  /** Two devices may each recreate a file, and the merge then keeps one. Returns whether a notice has passed to that one. */
+  followUnited(): boolean {
+    const { db, tree } = this.#host
+    const others = db.sql.prepare('SELECT DISTINCT other FROM notice WHERE other != 0').pluck().all() as number[]
+    const dropped = others.filter((ino) => tree.rows.conflicts.has(ino) && tree.get(ino)?.nlink === 0)
+    for (const ino of dropped)
+      db.sql.prepare('UPDATE notice SET other = ? WHERE other = ?').run(tree.rows.conflicts.get(ino)!.of, ino)
+    return dropped.length > 0
+  }
+
   list(): Notice[] {
     const places = new Places(this.#host.tree)
     return this.#current(places)

@@ -146,9 +146,10 @@ export class OfflineWork implements MergeFollower {
   }
 
   #saveNotices(): void {
-    if (this.#noted.length === 0) return
-    this.notices.add(this.#noted.splice(0))
-    this.#host.replica.journal.touched('derived')
+    const noted = this.#noted.splice(0)
+    if (noted.length > 0) this.notices.add(noted)
+    const hasFollowed = !this.#review && this.notices.followUnited()
+    if (noted.length > 0 || hasFollowed) this.#host.replica.journal.touched('derived')
   }
 
   /** While a device is away, nothing becomes final, and each start would otherwise review all entries since it left. */
@@ -172,6 +173,7 @@ export class OfflineWork implements MergeFollower {
         reserve: () => space.takeChange(),
         submit: (op) => replica.engine.ownLog!.submitNow(op),
         isBeingWritten: (ino) => Boolean(files.find(ino)?.writers || files.find(ino)?.isDirty),
+        versionOf: (file, version) => replica.applier.versionOf(file, version),
         knowsGit: replica.settings.knowsGit,
         notice: (noted) => this.#noted.push(noted),
       },

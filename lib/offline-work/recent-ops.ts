@@ -1,4 +1,5 @@
 /** An index of the ops around a merge. It tells which ops were concurrent, and what each did as its own device saw it. */
+import type { Time } from '../clock.js'
 import { isTidying, type Facts, type Succession } from '../log/facts.js'
 import {
   INO_HIGH,
@@ -26,6 +27,13 @@ export interface Step extends Succession {
   place: Name
 }
 
+/** The op `id` has replaced the version `base`, of the time `mtime`, without its program having opened it. */
+export interface Overwrite {
+  id: number
+  base: number
+  mtime: Time
+}
+
 export class RecentOps {
   /** By inode, the last op that has removed one of its names. */
   readonly removals = new Map<number, number>()
@@ -46,6 +54,7 @@ export class RecentOps {
   readonly #stepsFrom = new Map<number, Step[]>()
   readonly #stepsTo = new Map<number, Step[]>()
   readonly #attributeOps = new Map<number, { id: number; op: SetAttrOp | XattrOp }[]>()
+  readonly #overwrites = new Map<number, Overwrite[]>()
   readonly #facts = new Map<number, Facts>()
 
   /** It reads from the start of the `window` to the end of the logs. */
@@ -89,6 +98,11 @@ export class RecentOps {
   /** In the order of their ops. */
   changesOf(ino: number): NameChange[] {
     return this.#changes.get(ino)?.toSorted((a, b) => this.compare(a.id, b.id)) ?? []
+  }
+
+  /** In the order of their ops. */
+  overwritesOf(ino: number): Overwrite[] {
+    return this.#overwrites.get(ino)?.toSorted((a, b) => this.compare(a.id, b.id)) ?? []
   }
 
   /** Whether the op `id` has changed a name of this file or folder. */
@@ -166,6 +180,8 @@ export class RecentOps {
     if ('facts' in op && op.facts) this.#facts.set(id, op.facts)
     if (op.type === 'xattr' || (op.type === 'setattr' && (op.mode ?? op.uid ?? op.gid) !== undefined))
       add(this.#attributeOps, op.ino, { id, op })
+    if (op.type === 'content' && op.facts?.overwritten)
+      add(this.#overwrites, op.ino, { id, base: op.base, mtime: op.facts.overwritten })
     const step = this.#stepOf(op, id)
     if (step) add(this.#stepsFrom, step.predecessor, step)
     if (step) add(this.#stepsTo, step.ino, step)

@@ -11,6 +11,7 @@ import { EmptiedFolders } from './emptied-folders.js'
 import { giveWay } from './giving-way.js'
 import { noticeHiddenWork } from './hidden-work.js'
 import { joinVersions } from './moved-saves.js'
+import { keepOverwritten } from './overwritten-files.js'
 import { Places } from './places.js'
 import { RecentOps } from './recent-ops.js'
 import { copyToFormerPath } from './replaced-paths.js'
@@ -23,7 +24,7 @@ import { TreeEdits, type TreeEditsHost } from './tree-edits.js'
 import { removeStrays } from './stray-files.js'
 
 export type ReviewHost = TreeEditsHost &
-  Pick<Scene, 'isBeingWritten' | 'notice' | 'knowsGit'> & { readonly order: Order }
+  Pick<Scene, 'isBeingWritten' | 'notice' | 'knowsGit' | 'versionOf'> & { readonly order: Order }
 
 /** One pass over the ops of a window (lib/replica/concurrency.ts). */
 export class Review {
@@ -32,10 +33,11 @@ export class Review {
   #step: (() => void) | undefined
 
   constructor(host: ReviewHost, window: Vector) {
-    const { tree, order, isBeingWritten, notice, knowsGit } = host
+    const { tree, order, isBeingWritten, notice, knowsGit, versionOf } = host
     const ops = (this.#ops = new RecentOps(order, tree, window))
     const places = new Places(tree)
-    const seen = { tree, ops, places, trash: new TrashMoves(tree, ops, places), isBeingWritten, notice, knowsGit }
+    const trash = new TrashMoves(tree, ops, places)
+    const seen = { tree, ops, places, trash, isBeingWritten, notice, knowsGit, versionOf }
     this.#steps = stepsIn(ops, (reason) => ({ ...seen, edits: new TreeEdits(host, reason) }))
   }
 
@@ -69,6 +71,7 @@ function* stepsIn(ops: RecentOps, because: (reason: Reason) => Scene): Generator
   for (const ino of new Set([...renamed, ...ops.removals.keys()])) yield* emptied.refill(ino)
   yield* each(ops.written, because('former-name'), moveBackRestored)
   yield* each(ops.succeeded, because('moved-save'), joinVersions)
+  yield* each(ops.written, because('overwritten'), keepOverwritten)
   yield* each(ops.written, because('former-path'), copyToFormerPath)
   yield* noticeHiddenWork(because('hidden-edit'))
   yield* strays(because('stray-file'))

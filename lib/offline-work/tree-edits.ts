@@ -5,7 +5,7 @@ import { logOf } from '../replica/concurrency.js'
 import type { Inode } from '../tree/inode.js'
 import type { Permissions } from '../tree/permissions.js'
 import type { Outcome, Tree } from '../tree/tree.js'
-import { contentOf, originalOf, type Original } from '../tree/writer/original.js'
+import { chunksIn, contentOf, originalOf, type Content, type Original } from '../tree/writer/original.js'
 import { TreeWriter, type Place, type TreeWriterHost } from '../tree/writer/tree-writer.js'
 import { bytesOf, type Name } from './recent-ops.js'
 
@@ -49,6 +49,13 @@ export class TreeEdits {
   copy(file: Inode, to: Name, left: Permissions[]): void {
     this.#host.reserve()
     this.#writer.copy(this.#originalOf(file, left), this.#placeOf(to), contentOf(this.#tree, file))
+  }
+
+  /** Recreates an earlier version of a file as a document of its own, which later changes to the file do not withdraw. */
+  copyVersion(file: Inode, version: Omit<Content, 'chunk'>, to: Name): void {
+    this.#host.reserve()
+    const original = { ...originalOf(this.#tree, file, []), mtime: version.mtime }
+    this.#writer.copy(original, this.#placeOf(to), { ...version, chunk: chunksIn(this.#tree) })
   }
 
   /** Lets `copy` link a copy of `file` that exists already. */

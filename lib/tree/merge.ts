@@ -23,6 +23,7 @@ import { MergeChoices } from './merge/choices.js'
 import { MergeCopies } from './merge/copies.js'
 import { inheritPermissions, restrictReplaced } from './merge/inherited-permissions.js'
 import { MergeJoinedLogs } from './merge/joined-logs.js'
+import { restoreLeftFiles } from './merge/left-files.js'
 import { isJoined, withoutHeld } from './merge/lines.js'
 import { linkedCopies, listCopies, listIfMarked } from './merge/listing.js'
 import { MergeLogs } from './merge/logs.js'
@@ -48,6 +49,7 @@ const LOST: DfsErrorCode = 'EBUSY'
 
 export class Merge {
   readonly #state: MergeState
+  readonly #steps: MergeSteps
   readonly #writes: MergeWrites
   readonly #saves: MergeSaves
   readonly #choices: MergeChoices
@@ -65,7 +67,7 @@ export class Merge {
     const names = this.#names = new MergeNames(state)
     const copies = this.copies = new MergeCopies(state, names)
     const versions = this.versions = new MergeVersions(state, copies)
-    const steps: MergeSteps = { names, copies, versions }
+    const steps = this.#steps = { names, copies, versions }
     this.#writes = new MergeWrites(state, steps)
     this.#saves = new MergeSaves(state, steps)
     this.#choices = new MergeChoices(state, steps)
@@ -89,6 +91,7 @@ export class Merge {
     keepUnionPrivacy(this.#state, op)
     const time = op.type === 'content' ? op.ctime : op.time
     for (const logs of left) this.#joinedLogs.settle(logs, id, time)
+    if (op.type === 'rename') restoreLeftFiles(this.#state, this.#steps, op, id)
     listCopies(this.#state, op, id, linked)
     for (const move of this.#moves.toRepeat(op, view, overridden)) this.#repeat(move, id, view, time)
     if (op.type === 'unlink') restoreTwin(this.#state, this.#names, op, id, view)

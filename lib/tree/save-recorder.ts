@@ -3,8 +3,9 @@
  * watches the calls of programs, and records its decision in the op that gives the new file its name. It goes by what
  * programs do, and never by how they name their temporary files and backups.
  */
+import type { Time } from '../clock.js'
 import type { Succession } from '../log/facts.js'
-import type { CreateOp, LinkOp, RenameOp, UnlinkOp } from '../log/ops.js'
+import type { ContentOp, CreateOp, LinkOp, RenameOp, UnlinkOp } from '../log/ops.js'
 import { RecentMap } from '../util/recent-map.js'
 import { S_IFMT, S_IFREG, type Inode } from './inode.js'
 
@@ -70,6 +71,8 @@ export class SaveRecorder {
   readonly #freeNames = new RecentMap<string, Former>(MAX_FREE_NAMES)
   /** The files that a save has replaced. They are backups now, and a file that takes a backup's name succeeds nothing. */
   readonly #superseded = new RecentMap<number, true>(MAX_FREE_NAMES)
+  /** The files that a program has emptied without opening their contents, each with its time until then. */
+  readonly #overwritten = new RecentMap<number, Time>(MAX_NEW_FILES)
   #lastFreedSec = -Infinity
   #serial = 0
 
@@ -82,6 +85,18 @@ export class SaveRecorder {
   dating(ino: number): void {
     const file = this.#newFiles.get(ino)
     if (file) file.isDated = true
+  }
+
+  /** A program opens a file with O_TRUNC, as an editor does to save it, and `cp` to put another document in its place. */
+  emptying({ ino, size, mtime: sec, mtimeNs: nsec }: Inode, program: Program | undefined): void {
+    if (size > 0 && !program?.hasOpened(ino) && !this.#overwritten.has(ino)) this.#overwritten.set(ino, { sec, nsec })
+  }
+
+  writing(op: ContentOp): void {
+    const overwritten = op.cut === 0 ? this.#overwritten.get(op.ino) : undefined
+    if (!overwritten) return
+    this.#overwritten.delete(op.ino)
+    op.facts = { ...op.facts, overwritten }
   }
 
   creating(op: CreateOp, program: Program | undefined): void {
@@ -117,6 +132,7 @@ export class SaveRecorder {
     this.#newFiles.clear()
     this.#freeNames.clear()
     this.#superseded.clear()
+    this.#overwritten.clear()
   }
 
   /** `caller` makes the op. It is not the creator of the file if, for example, a script finishes a save with `mv`. */

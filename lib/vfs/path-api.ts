@@ -141,6 +141,7 @@ export class PathApi {
       return this.open(path, flags, mode)
     }
     if (spec.truncate && (inode.size > 0 || this.files.cutsUnseen)) {
+      this.posix.saves.emptying(inode, this.program)
       await this.#want(this.posix.setattr(inode.ino, { size: 0 }), path)
       this.changed(inode, 0, 0, true)
     }

@@ -591,6 +591,7 @@ export class Posix {
     // A flush needs no check, because the file was opened for writing.
     if (!inode.pending) this.systemFolder.refuseFrozen(inode)
     recordWrite(op, this.#p.files.find(op.ino))
+    this.saves.writing(op)
     const outcome = this.views.to.written(inode, op)
     if (outcome !== undefined) {
       // The data has gone to a view, by an op that the redo file may never hear of.

@@ -66,6 +66,7 @@ test('opposite resolutions and a concurrent removal keep the versions of a diary
   await group.write(
     async () => {
       await anna.rm('/work-journal')
+      await anna.fs.readFile('/travel-journal')
       await save(anna, { 'travel-journal': 'Rome' })
       await group.endEntry(anna)
       await anna.rm('/travel-journal')

@@ -137,6 +137,27 @@ test('a return from the trash gives way to the device that has written', (t) => 
   t.alike(after(SAVES['by rename']), ['d/f=5'])
 })
 
+test('a return from the trash does not give way to a second trashing that has not seen the work', (t) => {
+  const steps = `1 create d/n, 1 write d/n 2, 2 mv d ${CAN}/d, 3 mv d ${CAN}/d, 1 pull 2, 1 review, 1 pull 3, 1 stepreview`
+  t.is(restingAfter(parse(steps), THREE), 'd/f=1 d/n=2')
+})
+
+test('a save that has followed the first step of another one comes back from the backup name', (t) => {
+  for (const save of ['by rename', 'by removing', 'by exchange'])
+    for (const steps of bothOrders('mv d/f d/f~', SAVES[save])) {
+      const rest = parse('2 pull 1, 2 review, 1 create d/f, 1 write d/f 7, 1 rm d/f~')
+      t.is(restingAfter([...steps, ...rest]), 'd/f*=3 d/f=7', save)
+    }
+})
+
+test('a moved file leaves the namesakes that it had displaced or absorbed, also if a third has the name', (t) => {
+  const after = (text: number): string => {
+    const writes = [2, text, 4].flatMap((one, i) => parse(`${i + 1} create d/n, ${i + 1} write d/n ${one}`))
+    return restingAfter([...writes, '2 mv d/n e/n'], THREE)
+  }
+  for (const text of [2, 3]) t.is(after(text), `d/f=1 d/n*=2 d/n=4 e/n=${text}`)
+})
+
 test('a save that has followed its document never conflicts with the next save of its device', (t) => {
   const after = (then: string) => overruling(SAVES['by rename'], CHANGES.file, then)
   for (const save of ['in place', ...BY_RENAME]) t.alike(after(SAVES[save]), ['e/f=5'], save)

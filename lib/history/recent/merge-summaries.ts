@@ -46,6 +46,11 @@ const KINDS: Record<SummaryKind, Kind> = {
     title: ['edit was copied to its former path', 'edits were copied to their former paths'],
     why: 'One device edited the file while another moved it, and put a new file in its place.',
   },
+  separated: {
+    reasons: ['overwritten'],
+    title: ['file was kept apart from another', 'files were kept apart from each other'],
+    why: 'One device moved a file while another overwrote it without opening it, so they may be different documents.',
+  },
   withdrawn: {
     reasons: ['giving-way'],
     title: ['automatic change was taken back', 'automatic changes were taken back'],

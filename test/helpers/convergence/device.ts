@@ -174,6 +174,7 @@ export class Device {
       submit: (op: Op) => engine.submitNow(op),
       isBeingWritten: (ino: number) => ino === this.handle,
       knowsGit: true,
+      versionOf: this.applier.versionOf.bind(this.applier),
       notice: (noted: Noted) => void this.notices.push(noted),
     }
     const before = this.#nextOp

@@ -1,0 +1,107 @@
+/** A name that is used again never costs the document that had it (docs/internals/merging.md, rules 3 and 6). */
+import test, { type Assert } from 'brittle'
+import type { Drive } from '../../lib/drive.js'
+import type { Group } from '../helpers/group.js'
+import { expectFiles, pair, saveByRename, trash } from '../helpers/two-offline.js'
+import { until } from '../helpers/until.js'
+
+type Work = (drive: Drive) => Promise<unknown>
+
+/** Tries both orders of the two devices' work, each on a new drive. */
+async function inBothOrders(
+  t: Assert,
+  files: Record<string, string>,
+  works: [Work, Work],
+  expected: string[],
+): Promise<Group[]> {
+  const groups: Group[] = []
+  for (const ordered of [works, works.toReversed()]) {
+    const group = await pair(t, files)
+    await group.write(...ordered)
+    await expectFiles(t, group, expected)
+    groups.push(group)
+  }
+  return groups
+}
+
+for (const text of ['letter', 'bill']) {
+  test(`filing a new file leaves another device's ${text === 'bill' ? 'equal ' : ''}file at that name`, async (t) => {
+    const file: Work = async ({ fs }) => {
+      await fs.writeFile('/scan', 'bill')
+      await fs.readFile('/scan')
+      await fs.rename('/scan', '/filed')
+    }
+    const works: [Work, Work] = [({ fs }) => fs.writeFile('/scan', text), file]
+    for (const { drives } of await inBothOrders(t, {}, works, ['/filed=bill', `/scan=${text}`]))
+      t.alike(await drives[0].conflicts(), [])
+  })
+}
+
+test('trashing a copy leaves the file that another device has moved to that name', async (t) => {
+  const copyAndTrash: Work = async (drive) => {
+    await drive.fs.writeFile('/docs/deed', 'deed')
+    await trash(drive, 'deed', '/docs')
+  }
+  await inBothOrders(
+    t,
+    { '/deed': 'deed', '/docs/other': '' },
+    [({ fs }) => fs.rename('/deed', '/docs/deed'), copyAndTrash],
+    [
+      '/.Trash-1000/files/deed=deed',
+      '/.Trash-1000/info/deed.trashinfo=[Trash Info]\nPath=elsewhere\n',
+      '/docs/deed=deed',
+      '/docs/other=',
+    ],
+  )
+})
+
+test('two saves of a document stay together if one is moved afterwards', async (t) => {
+  const group = await pair(t, { '/report': 'old' })
+  await group.write(
+    (desk) => saveByRename(desk, '/report', 'desk'),
+    async (laptop) => {
+      await saveByRename(laptop, '/report', 'laptop')
+      await laptop.fs.rename('/report', '/final')
+    },
+  )
+  await expectFiles(t, group, ['/final (conflict, desk)=desk', '/final=laptop'])
+})
+
+const DATE = new Date('2020-02-02')
+const file: Work = ({ fs }) => fs.rename('/scan', '/receipt')
+
+test('a file that is overwritten without being read does not replace the filed document', async (t) => {
+  for (const isFiledFirst of [true, false]) {
+    const group = await pair(t, { '/scan': 'receipt' })
+    await group.drives[0].fs.utimes('/scan', DATE, DATE)
+    const works: [Work, Work] = [file, ({ fs }) => fs.writeFile('/scan', 'payslip')]
+    await group.write(...(isFiledFirst ? works : works.toReversed()))
+    await expectFiles(t, group, ['/receipt=receipt', '/scan=payslip'])
+    for (const drive of group.drives) {
+      t.alike((await drive.fs.stat('/receipt')).mtime, DATE)
+      await until('the status tells', async () => (await drive.status()).warnings!.some((w) => w.includes('kept both')))
+    }
+  }
+})
+
+test('both documents stay if each device files its own', async (t) => {
+  const overwrite: Work = async ({ fs }) => {
+    await fs.writeFile('/scan', 'payslip')
+    await fs.rename('/scan', '/payslip')
+  }
+  await inBothOrders(t, { '/scan': 'receipt' }, [file, overwrite], ['/payslip=payslip', '/receipt=receipt'])
+})
+
+test('the filed document stays alone if the file that overwrote it has been deleted', async (t) => {
+  const overwrite: Work = async (drive) => {
+    await drive.fs.writeFile('/scan', 'payslip')
+    await drive.sync()
+    await drive.fs.rm('/scan')
+  }
+  await inBothOrders(t, { '/scan': 'receipt' }, [file, overwrite], ['/receipt=receipt'])
+})
+
+test('a save in place follows its file', async (t) => {
+  const edit: Work = async ({ fs }) => fs.writeFile('/scan', `${await fs.readFile('/scan', 'utf8')}, paid`)
+  await inBothOrders(t, { '/scan': 'receipt' }, [file, edit], ['/receipt=receipt, paid'])
+})
