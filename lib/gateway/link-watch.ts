@@ -33,6 +33,10 @@ interface Event {
   ino: number
   /** The inode in whose place a device has put `ino`, or 0. */
   over: number
+  /** For a name that was removed: its file has been deleted. For one that was assigned: the file is new. */
+  isBirthOrDeath: boolean
+  /** The op records that the new file has taken the name of this one at once. */
+  predecessor?: number | undefined
 }
 
 export class LinkWatch {
@@ -215,12 +219,13 @@ class OpsByName {
     journal.end()
     for (const [inc, last] of log.heads()) {
       const first = Math.max(log.head(inc).first, (since[log.incarnationId(inc).toString('hex')] ?? 0) + 1)
-      const vacatedBy = new Map<string, number>()
+      const vacatings = new Map<string, Event | undefined>()
       for (let seq = first; seq <= last; seq++) {
         for (const { dir, name, ...event } of log.ops(inc, seq).flatMap(eventsOf)) {
           const key = `${tree.rows.resolve(dir)}/${name.toString('latin1')}`
-          if (event.isGiven) event.over ||= vacatedBy.get(key) ?? 0
-          vacatedBy.set(key, event.isGiven ? 0 : event.ino)
+          const vacating = vacatings.get(key)
+          if (event.isGiven && vacating && succeeds(event, vacating)) event.over ||= vacating.ino
+          vacatings.set(key, event.isGiven ? undefined : event)
           if (!events.get(key)?.push(event)) events.set(key, [event])
         }
       }
@@ -229,13 +234,22 @@ class OpsByName {
   }
 }
 
+/** A save moves the old file away, and a build deletes its output and creates it again. Anything else is a namesake. */
+function succeeds(given: Event, vacating: Event): boolean {
+  return given.predecessor === vacating.ino || (given.isBirthOrDeath && vacating.isBirthOrDeath)
+}
+
 function eventsOf(op: Op): (Event & { dir: number; name: Buffer })[] {
   if (op.type !== 'create' && op.type !== 'link' && op.type !== 'unlink' && op.type !== 'rename') return []
   const timeMs = toMs(op.time.sec, op.time.nsec)
-  const own = { dir: op.parent, name: op.name, timeMs, ino: op.ino, over: 0 }
+  const facts = {
+    isBirthOrDeath: op.type === 'create' || op.type === 'unlink',
+    predecessor: op.facts?.succession?.predecessor,
+  }
+  const own = { dir: op.parent, name: op.name, timeMs, ino: op.ino, over: 0, ...facts }
   if (op.type !== 'rename') return [{ ...own, isGiven: op.type !== 'unlink' }]
   return [
     { ...own, isGiven: op.exchange, ...(op.exchange && { ino: op.over, over: op.ino }) },
-    { dir: op.newParent, name: op.newName, timeMs, isGiven: true, ino: op.ino, over: op.over },
+    { dir: op.newParent, name: op.newName, timeMs, isGiven: true, ino: op.ino, over: op.over, ...facts },
   ]
 }

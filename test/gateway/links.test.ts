@@ -40,13 +40,7 @@ const SAVES: Record<string, Change> = {
     saver(drive, dir)
       .write('tmp')
       .then(() => saver(drive, dir).exchange('tmp', 'f')),
-  'with its folder': async (drive, dir, wait) => {
-    await drive.mkdir(`${dir}.new`)
-    await put(drive, `${dir}.new/f`, 'new')
-    wait()
-    await drive.rename(dir, `${dir}.old`)
-    await drive.rename(`${dir}.new`, dir)
-  },
+  'deleted and built again': (drive, dir) => drive.rm(`${dir}/f`).then(() => put(drive, `${dir}/f`, 'new')),
 }
 
 const SUCCESSORS: Record<string, Change> = {
@@ -61,6 +55,24 @@ const SUCCESSORS: Record<string, Change> = {
       .then(wait)
       .then(() => put(drive, `${dir}/f`, 'new')),
   'a folder at once': (drive, dir) => drive.rm(`${dir}/f`).then(() => drive.mkdir(`${dir}/f`)),
+  'in a folder that is moved there at once': async (drive, dir, wait) => {
+    await drive.mkdir(`${dir}.new`)
+    await put(drive, `${dir}.new/f`, 'new')
+    wait()
+    await drive.rename(dir, `${dir}.old`)
+    await drive.rename(`${dir}.new`, dir)
+  },
+  'an older file at once': async (drive, dir, wait) => {
+    await put(drive, `${dir}/private`, 'new')
+    for (let i = 0; i < 6; i++) wait()
+    await drive.rename(`${dir}/f`, `${dir}/g`)
+    await drive.rename(`${dir}/private`, `${dir}/f`)
+  },
+  'in a new folder at once': async (drive, dir) => {
+    await drive.rename(dir, `${dir}.old`)
+    await drive.mkdir(dir)
+    await put(drive, `${dir}/f`, 'new')
+  },
   'in a new folder': async (drive, dir, wait) => {
     await drive.rename(dir, `${dir}.old`)
     await drive.mkdir(dir)
