@@ -34,6 +34,8 @@ export interface Removal {
   isNameReused: boolean
   /** The same name in the same folder was deleted again later. */
   isSuperseded: boolean
+  /** That later file was neither a saved version nor a copy of this one. False in a work tree. */
+  isNamesake: boolean
   /** Files that are named like its journals, and were deleted right after it, as by `rm *`. */
   journals: { suffix: Suffix; ino: number }[]
 }
@@ -50,7 +52,7 @@ export class Removals {
   readonly #host: FeedHost & { tree: Tree }
   readonly #folders: Folders
   /** By key, which is unique to a name and its folder. */
-  readonly #deleted = new RecentMap<string, 'kept' | 'evicted'>(REMEMBERED_NAMES)
+  readonly #deleted = new RecentMap<string, Inode | 'evicted'>(REMEMBERED_NAMES)
   /** The earliest deletion so far of each journal, by its folder and name. */
   readonly #journals = new RecentMap<string, NameStep>(REMEMBERED_NAMES)
   readonly #areTemporary = new WeakMap<Folder, boolean>()
@@ -94,8 +96,9 @@ export class Removals {
     if (!inode || (step.isGone && inode.nlink > 0)) return undefined
     // An earlier version must not pass for the file that was deleted.
     if (isReplaced && this.#deleted.get(key) === 'evicted') return undefined
-    const isSuperseded = this.#deleted.get(key) === 'kept'
-    if (!isReplaced) this.#deleted.set(key, 'kept')
+    const known = this.#deleted.get(key)
+    const later = known === 'evicted' ? undefined : known
+    if (!isReplaced) this.#deleted.set(key, inode)
     const isInTemporaryFolder = this.#isTemporaryFolder(folder)
     return {
       folder,
@@ -112,15 +115,15 @@ export class Removals {
       isTarget,
       // If the new version has moved on, the old one was not lost.
       isReplaced: isReplaced || (role === 'replaced' && tree.rows.dentry(step.ino, step.key) === 0),
-      isNameReused: role === undefined && this.#hasOtherFile(folder, name, inode),
-      isSuperseded,
+      isNameReused: role === undefined && this.#isOtherDocument(folder, folders.occupant(folder, name), inode),
+      isSuperseded: later !== undefined,
+      isNamesake: role === undefined && this.#isOtherDocument(folder, later, inode),
       isInTemporaryFolder,
       isTemporary: isInTemporaryFolder || role === 'backup' || this.#isTemporary(folder, name, inode),
     }
   }
 
-  #hasOtherFile(folder: Folder, name: Buffer, deleted: Inode): boolean {
-    const now = this.#folders.occupant(folder, name)
+  #isOtherDocument(folder: Folder, now: Inode | undefined, deleted: Inode): boolean {
     // Git deletes and creates files on every checkout.
     return now !== undefined && isOtherFile(this.#host.tree, now, deleted) && !this.#folders.workTreeAround(folder)
   }

@@ -14,8 +14,8 @@ export interface Item {
 }
 
 /** Whether the trash shows a removal without `--all`, provided that nothing has its path now. */
-export function isNoteworthy({ isTemporary, isReplaced, isSuperseded, isDir }: Removal): boolean {
-  return !isTemporary && !isReplaced && (isDir || !isSuperseded)
+export function isNoteworthy({ isTemporary, isReplaced, isSuperseded, isNamesake, isDir }: Removal): boolean {
+  return !isTemporary && !isReplaced && (isDir || !isSuperseded || isNamesake)
 }
 
 export class TrashList {

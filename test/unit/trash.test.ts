@@ -181,6 +181,28 @@ test('both versions of a folder that was deleted twice can be restored', async (
   t.alike(await filesIn(drive, ''), ['/d/first', '/d/second'])
 })
 
+test('a deleted file stays listed when another document of its name is deleted', async (t) => {
+  const { drive, wait } = await openDrive(t, [])
+  for (const text of ['first', 'second']) {
+    wait(HOUR)
+    await drive.fs.writeFile('/scan', text)
+    await drive.sync()
+    await drive.rm('/scan')
+    await drive.sync()
+  }
+  const { entries } = await drive.trash('/')
+  t.alike(
+    entries.map(({ bytes }) => bytes),
+    [6, 5],
+  )
+  await drive.undelete('/scan', { deletedMs: entries[1].timeMs })
+  t.is(await drive.fs.readFile('/scan', 'utf8'), 'first')
+  t.alike(
+    (await drive.trash('/')).entries.map(({ bytes }) => bytes),
+    [6],
+  )
+})
+
 test('a file that was replaced by a rename needs --to or --force', async (t) => {
   const { drive } = await openDrive(t, ['/a', '/b', '/taken'])
   await drive.rename('/b', '/a')

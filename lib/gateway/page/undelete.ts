@@ -32,10 +32,10 @@ export async function undeleteAll(entries: readonly Deleted[]): Promise<void> {
   const [remarks, restored]: string[][] = [[], []]
   const step = async ({ place, timeMs, existsAgain }: (typeof items)[number], choice?: Choice): Promise<void> => {
     const undelete = async (args: object = {}): Promise<void> => {
-      remarks.push(...remarksOn(await work<Report>('undelete', { ...pathArg(place), ...args })))
+      remarks.push(...remarksOn(await work<Report>('undelete', { ...pathArg(place), deletedMs: timeMs, ...args })))
     }
     if (choice === 'Keep both') {
-      const copy = await underFreeName(place, (to) => undelete({ deletedMs: timeMs, toBase64: pathArg(to).pathBase64 }))
+      const copy = await underFreeName(place, (to) => undelete({ toBase64: pathArg(to).pathBase64 }))
       remarks.push(`The name “${nameOf(place)}” is taken, so the restored item is called “${nameOf(copy)}”.`)
       restored.push(copy)
       return
