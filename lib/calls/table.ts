@@ -120,7 +120,12 @@ export const DRIVE_CALLS = {
   link: { access: 'write-folder', changesTree: true, params: [arg('existing', notSymlink), arg('path', notSymlink)] },
   symlink: { access: 'write-drive', changesTree: true, params: [arg('target', linkTarget), entry] },
   readlink: { access: 'read-folder', params: [entry], result: results.bytes },
-  chmod: { access: 'write-folder', changesTree: true, params: [path, arg('mode', count)] },
+  chmod: {
+    access: 'write-folder',
+    changesTree: true,
+    params: [path, arg('mode', count)],
+    rest: { summary: 'Set the mode of a file or folder' },
+  },
   chown: { access: 'write-folder', changesTree: true, params: [entry, arg('uid', count), arg('gid', count)] },
   utimes: {
     access: 'write-folder',

@@ -110,6 +110,13 @@ export class DriveUploads extends DataStore {
     return (await this.#entry(id)).wish.path
   }
 
+  /** The size and SHA-256 of the part that has arrived. Throws ENOENT if there is no such upload. */
+  async received(id: string): Promise<{ offset: number; hash: string }> {
+    const entry = await this.#entry(id)
+    const hash = entry.stored?.hash ?? (await this.#hashOf(id, entry)).copy().digest('hex')
+    return { offset: entry.offset, hash }
+  }
+
   override async create(upload: Upload): Promise<Upload> {
     const { id, metadata, size } = upload
     const wish = this.#wishes.get(id)!

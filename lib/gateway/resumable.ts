@@ -137,6 +137,22 @@ export async function addResumable(
       },
     })
   }
+  app.get<{ Params: { id: string } }>(
+    `${PATH}/:id`,
+    {
+      exposeHeadRoute: false,
+      schema: {
+        summary: 'Check the received part of a resumable upload',
+        description:
+          'Returns {offset, hash}: the size and SHA-256 of the start of the file, to compare before resuming.',
+        params: { type: 'object', properties: { id: { type: 'string' } } },
+      },
+    },
+    async ({ scope, params: { id } }) => {
+      await checkScope(drive(), scope, await uploads.pathOf(id), { isItself: true })
+      return uploads.received(id)
+    },
+  )
   app.options(PATH, { schema: { hide: true } }, hand)
 }
 

@@ -183,3 +183,50 @@ longTest('a narrow phone is logged in to one folder, reaches everything, and is 
   await dialog(page).getByRole('button', { name: 'Log out' }).click()
   await phone.getByText('Your login has expired or was revoked.').waitFor()
 })
+
+longTest('an action harms nothing that the user has not chosen', async (t) => {
+  const { anna, page } = await twoWithPage(t)
+  const textsIn = (folder: string): string[] =>
+    fs
+      .readdirSync(anna.path(folder))
+      .map((name) => fs.readFileSync(anna.path(`${folder}/${name}`), 'utf8'))
+      .sort()
+  for (const year of ['2025', '2026']) {
+    fs.mkdirSync(anna.path(year))
+    fs.writeFileSync(anna.path(`${year}/report.txt`), year, { mode: 0o600 })
+  }
+  fs.mkdirSync(anna.path('out'))
+  await page.getByRole('searchbox').fill('report')
+  await until('both are found', async () => (await rowOf(page, 'report.txt').count()) === 2)
+  await page.getByRole('grid').press('Control+a')
+  await button(page, 'Move').click()
+  await dialog(page).getByRole('button', { name: 'out', exact: true }).click()
+  await button(page, 'Move here').click()
+  await button(page, 'Replace').click()
+  await page.getByText('Moved 2 items').waitFor()
+  t.alike(textsIn('out'), ['2025', '2026'], 'items of one name do not replace each other')
+
+  await page.goto(new URL('#/out', page.url()).href)
+  await pick(page, 'report (copy).txt')
+  fs.renameSync(anna.path('out/report (copy).txt'), anna.path('away'))
+  await rowOf(page, 'report (copy).txt').waitFor({ state: 'detached' })
+  await page.getByRole('grid').press('Delete')
+
+  const isIdentified = page.waitForResponse('**/trail?*')
+  await act(page, 'report.txt', 'Share')
+  await isIdentified
+  fs.renameSync(anna.path('away'), anna.path('out/report.txt'))
+  await button(page, 'Create link').click()
+  await page.getByText('has been moved or replaced meanwhile').waitFor()
+  await page.reload()
+
+  await rowOf(page, 'report.txt').locator('.name').click()
+  await button(page, 'Edit').click()
+  await page.locator('.editor textarea').fill('mine')
+  fs.writeFileSync(anna.path('out/report.txt'), 'theirs', { flag: 'r+' })
+  await button(page, 'Save').click()
+  await button(page, 'Save my version as a copy').click()
+  await page.getByText('Saved your version as').waitFor()
+  t.alike(textsIn('out'), ['mine', 'theirs'], 'the key has not deleted the neighbor')
+  t.is(fs.statSync(anna.path('out/report (copy).txt')).mode & 0o777, 0o600)
+})

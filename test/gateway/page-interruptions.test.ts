@@ -188,3 +188,46 @@ longTest('views say when they are stale, give up on a silent server, and follow 
   const moved = await page.getByRole('link', { name: 'Open the new address' }).first().getAttribute('href')
   t.is(moved, page.url().replace('http:', 'https:'))
 })
+
+longTest('an abandoned upload is resumed only for the same contents and the same folder', async (t) => {
+  const { anna, page } = await twoWithPage(t)
+  const local = join(scratchDir(t), 'vault')
+  const devtools = await page.context().newCDPSession(page)
+  const write = (): void => {
+    fs.writeFileSync(local, randomBytes(8 << 20))
+    fs.utimesSync(local, 1, 1)
+  }
+  const upload = async (folder: string, uploadThroughput: number): Promise<void> => {
+    await page.goto(new URL(`#/${folder}`, page.url()).href)
+    await page.getByRole('heading', { name: folder }).waitFor({ state: 'attached' })
+    await devtools.send('Network.emulateNetworkConditions', {
+      offline: false,
+      latency: 0,
+      downloadThroughput: -1,
+      uploadThroughput,
+    })
+    await page.getByLabel('Files to upload').setInputFiles(local)
+    await page.getByText(uploadThroughput < 0 ? 'Uploaded 1 file.' : /^[2-6].*MiB of 8/).waitFor()
+    await page.reload()
+  }
+  page.on('dialog', (dialog) => void dialog.accept())
+  let starts = 0
+  page.on(
+    'request',
+    (request) => (starts += Number(request.method() === 'POST' && request.url().includes('/uploads?'))),
+  )
+  const replaceFolder = (): void => {
+    fs.renameSync(anna.path('moved'), anna.path('public'))
+    fs.mkdirSync(anna.path('moved'))
+  }
+  write()
+  for (const [folder, change] of Object.entries({ same: () => {}, changed: write, moved: replaceFolder })) {
+    fs.mkdirSync(anna.path(folder))
+    starts = 0
+    await upload(folder, 2 << 20)
+    change()
+    await upload(folder, -1)
+    t.ok(fs.readFileSync(anna.path(`${folder}/vault`)).equals(fs.readFileSync(local)), folder)
+    t.is(starts, folder === 'same' ? 1 : 2)
+  }
+})

@@ -16,7 +16,6 @@ interface Element {
 interface Decoded {
   text: string
   isValid: boolean
-  hasMixedNewlines: boolean
 }
 
 interface Parsers {
@@ -73,17 +72,44 @@ test('any Markdown yields only harmless elements, and any bytes can be decoded',
 test('a file that may be edited is saved with the same bytes', async (t) => {
   const { decode, encode } = await load(t)
   const marks = fc.constantFrom([], [0xef, 0xbb, 0xbf], [0xff, 0xfe], [0xfe, 0xff])
-  const pieces = fc.constantFrom([10], [13, 10], [0x61], [0x61, 0], [0xc3, 0xa4], [0xe4], [0xd8], [0xef, 0xbf, 0xbd])
+  const pieces = fc.constantFrom(
+    [10],
+    [13],
+    [13, 10],
+    [0x61],
+    [0x61, 0],
+    [0xc3, 0xa4],
+    [0xe4],
+    [0xd8],
+    [0xef, 0xbf, 0xbd],
+  )
   const met = new Set<string>()
   const saving = fc.property(fc.array(marks, { maxLength: 2 }), fc.array(pieces, { maxLength: 6 }), (start, rest) => {
     const bytes = Buffer.from([...start, ...rest].flat())
     const decoded = decode(bytes, false)
-    if (!decoded || decoded.hasMixedNewlines) return true
+    if (!decoded) return true
     met.add(decoded.isValid ? 'valid' : 'invalid')
     return decoded.isValid === bytes.equals(encode(decoded))
   })
   await fc.assert(saving, { numRuns: 2000 })
   t.is(met.size, 2)
+})
+
+test('an edit keeps the ending of every line', async (t) => {
+  const { decode, encode } = await load(t)
+  const edited = (raw: string, edit: (text: string) => string): string => {
+    const decoded = decode(Buffer.from(raw), false)!
+    return Buffer.from(encode({ ...decoded, text: edit(decoded.text) })).toString()
+  }
+  const table = 'id\r\n"a\nb"\r\n1%\r2%\n'
+  t.is(
+    edited(table, (text) => `top\n${text.replace('"a', '"c')}end`),
+    'top\r\nid\r\n"c\nb"\r\n1%\r2%\nend',
+  )
+  t.is(
+    edited('a\rb\n', (text) => text.replace('b', '\nb')),
+    'a\r\rb\n',
+  )
 })
 
 test('Markdown cannot multiply the work or the memory', async (t) => {

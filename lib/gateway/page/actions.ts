@@ -64,10 +64,11 @@ export async function moveInto(chosen: readonly Placed[], folder: string): Promi
   const moves = movesOf(chosen, folder).filter(({ place, to }) => place !== to)
   if (!(await mayEndLinks(placesOf(moves), 'Move'))) return
   const undoOf = await markHistory()
+  const filled = new Set(placesOf(chosen))
   let hasReplaced = false
   const step = async (move: Move, choice?: Choice): Promise<void> => {
-    hasReplaced ||= choice === 'Replace'
-    await transferAs('MOVE', move, choice)
+    hasReplaced ||= choice === 'Replace' && !filled.has(move.to)
+    await transferAs('MOVE', move, choice, filled)
     move.trail = await trailAt(move.to)
   }
   const outcome = await forEachItem(moves, step, CLASHES)
@@ -80,8 +81,9 @@ export async function moveInto(chosen: readonly Placed[], folder: string): Promi
 
 export async function copyInto(chosen: readonly Placed[], folder: string): Promise<void> {
   const undoOf = await markHistory()
+  const filled = new Set(placesOf(chosen))
   const step = (move: Move, choice?: Choice): Promise<void> =>
-    transferAs('COPY', move, move.place === move.to ? 'Keep both' : choice)
+    transferAs('COPY', move, move.place === move.to ? 'Keep both' : choice, filled)
   const outcome = await forEachItem(movesOf(chosen, folder), step, CLASHES)
   report(outcome, { verb: 'copied', where: whereOf(folder) }, await undoOf(outcome.done.map(({ to }) => to)))
 }
@@ -100,10 +102,20 @@ function whereOf(folder: string): string {
   return ` to “${nameOf(folder) || 'All files'}”`
 }
 
-/** With 'Keep both', it updates `move.to`. */
-async function transferAs(method: 'MOVE' | 'COPY', move: Move, choice: Choice | undefined): Promise<void> {
-  if (choice === 'Keep both') move.to = await underFreeName(move.to, (to) => transfer(method, move.place, to))
+/**
+ * Updates `move.to` if both items are kept. Search results can have the same name, and must not replace each other, so
+ * `filled` has the places of the items that the action concerns.
+ */
+async function transferAs(
+  method: 'MOVE' | 'COPY',
+  move: Move,
+  choice: Choice | undefined,
+  filled: Set<string>,
+): Promise<void> {
+  const keepsBoth = choice === 'Keep both' || (choice === 'Replace' && filled.has(move.to))
+  if (keepsBoth) move.to = await underFreeName(move.to, (to) => transfer(method, move.place, to))
   else await transfer(method, move.place, move.to, choice === 'Replace')
+  filled.add(move.to)
 }
 
 function transfer(method: 'MOVE' | 'COPY', from: string, to: string, mayReplace = false): Promise<Response> {

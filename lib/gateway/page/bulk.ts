@@ -22,6 +22,13 @@ export interface Clashes<T> {
   mayReplace(item: T): boolean
 }
 
+let runningSteps = 0
+
+// The page carries out an action item by item, so leaving it would stop part of the way.
+window.addEventListener('beforeunload', (event) => {
+  if (runningSteps > 0) event.preventDefault()
+})
+
 /** Calls `step` for each item, and again with the user's choice for those whose names have turned out to be taken. */
 export async function forEachItem<T>(
   items: readonly T[],
@@ -30,12 +37,15 @@ export async function forEachItem<T>(
 ): Promise<Outcome<T>> {
   const outcome: Outcome<T> = { done: [], skipped: [], failures: [] }
   const clashing: T[] = []
-  const run = (item: T, choice?: Choice): Promise<unknown> =>
-    step(item, choice).then(
+  const run = async (item: T, choice?: Choice): Promise<void> => {
+    runningSteps++
+    await step(item, choice).then(
       () => outcome.done.push(item),
       (error: Error) =>
         !choice && clashes?.isClash(error) ? clashing.push(item) : outcome.failures.push({ item, error }),
     )
+    runningSteps--
+  }
   for (const item of items) await run(item)
   if (!clashes || clashing.length === 0) return outcome
   try {

@@ -39,7 +39,7 @@ export async function upload(destination: string, picked: readonly Picked[]): Pr
       const replaced = choice === 'Replace' ? occupantOf(one) : undefined
       for (let starts = 1; ; starts++) {
         try {
-          const folder = await persistently(() => folders.placeOf(one.path), signal)
+          const folder = await persistently(() => folders.trailOf(one.path), signal)
           if (one.file) await send(one.file, { folder, replaced }, onProgress, signal)
           return
         } catch (error) {
@@ -58,18 +58,18 @@ class UploadFolders {
     this.#trails = new Map([['', destination]])
   }
 
-  async placeOf(path: string): Promise<string> {
+  async trailOf(path: string): Promise<Trail> {
     let known = this.#trails.get(path)
     if (!known) {
       const [, parent, name] = /^(.*?)([^/]+)\/$/s.exec(path)!
-      known = { place: below(await this.placeOf(parent), name) }
+      known = { place: below((await this.trailOf(parent)).place, name) }
       await call('mkdir', { ...pathArg(known.place), parents: true })
     }
     const now = await followed(known)
     // A folder behind a symlink has no complete trail to begin with.
     if (!now.isThere && known.isThere) throw new Error('its folder has been deleted')
     this.#trails.set(path, now)
-    return now.place
+    return now
   }
 }
 
@@ -88,10 +88,11 @@ async function filesIn(folder: string): Promise<Map<string, Item> | undefined> {
 
 async function send(
   file: File,
-  { folder, replaced }: { folder: string; replaced: Item | undefined },
+  { folder, replaced }: { folder: Trail; replaced: Item | undefined },
   ...[onProgress, signal]: Parameters<Send>
 ): Promise<void> {
   const { Upload } = await persistently(() => codeFrom(import('tus-js-client')), signal)
+  const replaces = replaced && `${replaced.size} ${replaced.mtimeMs}`
   let stalling = 0
   await new Promise<void>((resolve, reject) => {
     const watch = (): void => {
@@ -99,13 +100,16 @@ async function send(
       stalling = window.setTimeout(() => void one.abort().then(() => signal.aborted || one.start()), STALL_MS)
     }
     const one = new Upload(file, {
-      endpoint: addressOf(`/uploads?to=/${folder}${replaced ? '&replace=true' : ''}`),
+      endpoint: addressOf(`/uploads?to=/${folder.place}${replaced ? '&replace=true' : ''}`),
+      // An upload follows its folder, and must not be resumed for another one that has taken the name.
+      fingerprint: async () =>
+        JSON.stringify([folder.place, folder.ids, file.name, file.size, file.lastModified, replaces]),
       chunkSize,
       retryDelays: RETRIES_MS,
       metadata: {
         filename: file.name,
         mtimeMs: String(Math.round(file.lastModified)),
-        ...(replaced && { replaces: `${replaced.size} ${replaced.mtimeMs}` }),
+        ...(replaces && { replaces }),
       },
       removeFingerprintOnSuccess: true,
       onBeforeRequest: watch,
@@ -131,12 +135,17 @@ async function send(
       reject(new Error(CANCELED))
     }
     signal.addEventListener('abort', cancel)
-    // Resume an earlier upload of the same file, even one from another day.
-    void one.findPreviousUploads().then(([before]) => {
-      if (signal.aborted) return cancel()
-      if (before) one.resumeFromPreviousUpload(before)
-      one.start()
-    })
+    const start = async (): Promise<void> => {
+      for (const earlier of await one.findPreviousUploads()) {
+        const { isStartOf } = await persistently(() => codeFrom(import('./earlier-upload.js')), signal)
+        if (!earlier.uploadUrl || !(await isStartOf(earlier.uploadUrl, file, signal))) continue
+        one.resumeFromPreviousUpload(earlier)
+        break
+      }
+      if (signal.aborted) cancel()
+      else one.start()
+    }
+    start().catch(reject)
   }).finally(() => clearTimeout(stalling))
 }
 

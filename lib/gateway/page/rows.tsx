@@ -1,6 +1,6 @@
 /** Shows the files of a folder as a list or as tiles with thumbnails. Only the visible rows are rendered. */
 import type { JSX } from 'preact'
-import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { Line, Tile } from './cells.js'
 import type { Order } from './listing.js'
 import { pointBelow } from './menu.js'
@@ -28,7 +28,9 @@ export function Rows(props: RowsProps): JSX.Element {
   const { items, isGrid, order, selected, label, showsFolders, onOrder, onSelect, onOpen, onMenu, onKey } = props
   const own = useRef<HTMLDivElement>(null)
   const [view, setView] = useState({ top: 0, height: 0, width: 0 })
-  const [active, setActive] = useState(0)
+  /** The item with the cursor. If it disappears, the cursor stays at its index, but no action applies to the item there. */
+  const [active, setActiveItem] = useState<{ index: number; place?: string | undefined }>({ index: 0 })
+  const setActive = (index: number): void => setActiveItem({ index, place: items.at(index)?.place })
   /** The index at which a selection with Shift starts. */
   const anchor = useRef(0)
   const isNarrow = view.width < NARROW_PX
@@ -41,7 +43,8 @@ export function Rows(props: RowsProps): JSX.Element {
   const spare = isGrid ? SPARE_TILE_ROWS : SPARE_ROWS
   const from = Math.max(0, Math.floor(view.top / rowPx) - spare)
   const to = view.width === 0 ? 0 : Math.min(rowCount, Math.ceil((view.top + view.height) / rowPx) + spare)
-  const current = Math.min(active, items.length - 1)
+  const found = useMemo(() => items.findIndex(({ place }) => place === active.place), [items, active])
+  const current = found < 0 ? Math.min(active.index, items.length - 1) : found
 
   useLayoutEffect(() => {
     const box = own.current!
@@ -64,6 +67,7 @@ export function Rows(props: RowsProps): JSX.Element {
   useLayoutEffect(() => {
     const box = own.current!
     box.scrollTop = 0
+    setActiveItem({ index: 0 })
     wantedTop.current = Number(sessionStorage.getItem(scrollKey))
     const remember = (): void => {
       if (box.scrollTop > 0) wantedTop.current = 0
@@ -119,7 +123,7 @@ export function Rows(props: RowsProps): JSX.Element {
     else if ((event.key === 'ContextMenu' || (event.key === 'F10' && event.shiftKey)) && item && onMenu)
       onMenu(item, pointBelow(document.getElementById(`item-${current}`) ?? own.current!))
     else if (event.key === 'Escape' && selected.size > 0) onSelect(new Set())
-    else return onKey?.(event, item)
+    else return onKey?.(event, found < 0 && active.place !== undefined ? undefined : item)
     event.preventDefault()
   }
   const onClick = (event: MouseEvent, index: number): void => {

@@ -2,13 +2,14 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { Address, OpenNetwork, Qr, urlOfShare } from './address.js'
-import { post } from './api.js'
+import { persistently, post } from './api.js'
 import { Dialog, typed } from './dialog.js'
 import { bytes, exactly } from './format.js'
 import { Icon } from './icons.js'
 import type { Item } from './listing.js'
 import { attempt } from './notices.js'
 import { pathArg } from './places.js'
+import { followed } from './trail.js'
 import type { Share } from './types.js'
 
 const DAY_MS = 86_400_000
@@ -32,16 +33,22 @@ export function ShareDialog({
 }): JSX.Element {
   const [share, set] = useState<Share>()
   const [isUpload, setUpload] = useState(false)
+  const [opened] = useState(() => persistently(() => followed({ place: item.place })).catch(() => undefined))
   const make = (event: SubmitEvent): void => {
     const lasts = TIMES[Number(typed(event, 'time'))][1]
     const password = typed(event, 'password')
     const request = {
-      ...pathArg(item.place),
       expiresMs: lasts === null ? null : Date.now() + lasts,
       ...(password && { password }),
       ...(isUpload && { upload: true, limitBytes: Number(typed(event, 'limit')) }),
     }
-    attempt(() => post<Share>('/shares', request).then(set).then(onCreated))
+    attempt(async () => {
+      const [before, now] = [await opened, await followed({ place: item.place })]
+      if (String(before?.ids) !== String(now.ids))
+        throw new Error(`“${item.name}” has been moved or replaced meanwhile. Check it, and share it again.`)
+      set(await post<Share>('/shares', { ...pathArg(item.place), ...request }))
+      onCreated()
+    })
   }
   const kind = (upload: boolean, title: string, text: string): JSX.Element => (
     <label class="option">

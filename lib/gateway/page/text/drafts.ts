@@ -2,11 +2,11 @@
  * Unsaved changes, by the place of their file. They outlast the editor, because the Back button closes it without asking,
  * and they follow their file when it is renamed.
  */
-import { ask, hasStatus } from '../api.js'
+import { ask, call, get, hasStatus, queryOf } from '../api.js'
 import { underFreeName } from '../free-name.js'
 import { mayLose } from '../losing.js'
 import { announce, notify } from '../notices.js'
-import { nameOf, parentOf, urlOf } from '../places.js'
+import { nameOf, parentOf, pathArg, urlOf } from '../places.js'
 import { choose } from '../questions.js'
 import { goTo } from '../route.js'
 import { followed, type Trail } from '../trail.js'
@@ -16,10 +16,16 @@ import { etagIn, readText, type TextFile } from './read-text.js'
 const AS_COPY = 'Save my version as a copy'
 const OVERWRITE = 'Replace the other version'
 
-export interface Draft {
+/** The file from which a draft was made. */
+export interface Origin {
+  trail: Trail
+  /** Not everybody may be able to read it. */
+  isPrivate: boolean
+}
+
+export interface Draft extends Origin {
   /** The version that the changes are based on. */
   base: TextFile
-  trail: Trail
   text: string
   /** Removes the notice that reminds the user of it. */
   withdraw?: () => void
@@ -31,6 +37,14 @@ export const drafts = new Set<Draft>()
 window.addEventListener('beforeunload', (event) => {
   if (drafts.size > 0) event.preventDefault()
 })
+
+export async function originAt(place: string, signal: AbortSignal): Promise<Origin> {
+  const [trail, { type, mode }] = await Promise.all([
+    followed({ place }, signal),
+    get<{ type: string; mode: number }>(queryOf('stat', pathArg(place)), signal),
+  ])
+  return { trail, isPrivate: type !== 'file' || (mode & 0o004) === 0 }
+}
 
 export function draftAt(place: string): Draft | undefined {
   return [...drafts].find(({ trail }) => trail.place === place)
@@ -55,10 +69,17 @@ export function remindOf(draft: Draft): void {
 /** Never replaces someone else's change without asking. */
 export async function save(draft: Draft): Promise<'saved' | 'copied' | 'canceled'> {
   const { text, base } = draft
-  const bytes = encode({ text, format: base.format })
+  const bytes = encode({ ...base, text })
   // Programs that have the file open, on any device, would go on writing to one that has been replaced.
   const put = (place: string, condition: Record<string, string>): Promise<Response> =>
     ask('PUT', `${urlOf(place)}?inPlace=true&parents=true`, new Blob([bytes]), condition)
+  const create = async (place: string): Promise<Response> => {
+    if (!draft.isPrivate) return put(place, { 'if-none-match': '*' })
+    // The text must never be in a file that others can open, and a file that is replaced passes on its mode.
+    await ask('PUT', `${urlOf(place)}?parents=true`, new Blob(), { 'if-none-match': '*' })
+    await call('chmod', { ...pathArg(place), mode: 0o600 })
+    return ask('PUT', urlOf(place), new Blob([bytes]))
+  }
   const { place } = (draft.trail = await followed(draft.trail))
   const name = nameOf(place)
   // The ETag also changes with the name, and with an earlier save whose answer was lost.
@@ -69,15 +90,15 @@ export async function save(draft: Draft): Promise<'saved' | 'copied' | 'canceled
     const problem = `“${name}” was changed or deleted while you were editing it.`
     const choice = await choose('The file has changed', problem, [AS_COPY, OVERWRITE])
     if (choice === AS_COPY) {
-      const copy = await underFreeName(place, (free) => put(free, { 'if-none-match': '*' }))
+      const copy = await underFreeName(place, create)
       notify(`Saved your version as “${nameOf(copy)}”.`)
       drafts.delete(draft)
       return 'copied'
     }
     if (!choice || !(await mayLose('Replace'))) return 'canceled'
-    answer = await put(place, {})
+    answer = (now ? undefined : await unless(412, create(place))) ?? (await put(place, {}))
   }
-  draft.base = { ...base, text, bytes, etag: etagIn(answer), hasMixedNewlines: false, convertedFrom: undefined }
+  draft.base = { ...base, text, bytes, etag: etagIn(answer), convertedFrom: undefined }
   // The user may have typed while the request was running.
   if (draft.text === text) {
     drafts.delete(draft)

@@ -30,7 +30,7 @@ export function Editor({ draft, onClose }: { draft: Draft; onClose(): void }): J
       replaceWith({ place: parentOf(place), view: place })
   }, [isSaving])
 
-  const { format, hasMixedNewlines, convertedFrom } = draft.base
+  const { format, convertedFrom } = draft.base
   const isChanged = drafts.has(draft)
   const maySave = !isSaving && (isChanged || convertedFrom !== undefined)
   const write = (): void => {
@@ -63,7 +63,6 @@ export function Editor({ draft, onClose }: { draft: Draft; onClose(): void }): J
         <span class="quiet">
           {isChanged ? 'Not saved' : 'Saved'} ·{' '}
           {convertedFrom ? `Saving converts it from ${convertedFrom} to UTF-8.` : ENCODING_NAMES[format.encoding]}
-          {hasMixedNewlines && ' · Saving will normalize its line endings.'}
         </span>
         <button type="button" onClick={close}>
           {isChanged ? 'Cancel' : 'Done'}

@@ -1,5 +1,6 @@
 /** Converts between the bytes of a text file and its text, so that saving a file keeps its encoding and line endings. */
 import { getBOMEncoding, legacyHookDecode } from '@exodus/bytes/encoding-browser.js'
+import { diffArrays } from 'diff'
 
 export interface Format {
   encoding: 'utf-8' | 'utf-16le' | 'utf-16be'
@@ -11,13 +12,13 @@ export interface Decoded {
   /** Its lines end with \n. */
   text: string
   format: Format
+  /** The text as it was read, if it has several kinds of line endings. */
+  mixed?: string | undefined
 }
 
 export interface DecodedFile extends Decoded {
   /** False if the file has bytes that its encoding does not allow. The text lacks them, so it must not be saved. */
   isValid: boolean
-  /** Saving gives all lines the ending of the first one. */
-  hasMixedNewlines: boolean
   /** The encoding that the user has chosen for reading it. */
   convertedFrom?: string | undefined
 }
@@ -25,6 +26,8 @@ export interface DecodedFile extends Decoded {
 export const ENCODING_NAMES = { 'utf-8': 'UTF-8', 'utf-16le': 'UTF-16', 'utf-16be': 'UTF-16' }
 const BOM = '\uFEFF'
 const SAMPLE_CHARS = 8000
+const DIFF_MS = 1000
+const ANY_NEWLINE = /\r\n?|\n/g
 
 /**
  * A byte-order mark selects the encoding, which is UTF-8 otherwise. Returns undefined for a binary file. `isCut`: the
@@ -40,7 +43,7 @@ export function decode(bytes: Uint8Array, isCut: boolean): DecodedFile | undefin
   const format: Format = { encoding: marked ?? 'utf-8', hasBom: marked !== null, newline: lines.newline }
   const again = bytesOf(raw, format)
   const isValid = (isCut || again.length === bytes.length) && again.every((byte, i) => byte === bytes[i])
-  return { text: lines.text, hasMixedNewlines: lines.hasMixedNewlines, format, isValid }
+  return { text: lines.text, mixed: lines.mixed, format, isValid }
 }
 
 /** As `decode`, with an encoding that the user has chosen. Its format is UTF-8. */
@@ -50,14 +53,34 @@ export function convert(bytes: Uint8Array, isCut: boolean, label: string): Decod
   return { ...lines, format, isValid: !lines.text.includes('\uFFFD'), convertedFrom: label }
 }
 
-function linesOf(raw: string): Pick<DecodedFile, 'text' | 'hasMixedNewlines'> & Pick<Format, 'newline'> {
+function linesOf(raw: string): Pick<DecodedFile, 'text' | 'mixed'> & Pick<Format, 'newline'> {
   const newline = /\r?\n/.exec(raw)?.[0] === '\r\n' ? '\r\n' : '\n'
   const text = raw.replace(/\r\n?/g, '\n')
-  return { text, newline, hasMixedNewlines: text.replaceAll('\n', newline) !== raw }
+  return { text, newline, mixed: text.replaceAll('\n', newline) === raw ? undefined : raw }
 }
 
-export function encode({ text, format }: Decoded): Uint8Array<ArrayBuffer> {
-  return bytesOf(text.replaceAll('\n', format.newline), format)
+export function encode({ text, format, mixed }: Decoded): Uint8Array<ArrayBuffer> {
+  return bytesOf(mixed ? withEndingsOf(mixed, text, format.newline) : text.replaceAll('\n', format.newline), format)
+}
+
+/** Each line keeps its ending, because the difference matters in a patch or a CSV file. New lines get `newline`. */
+function withEndingsOf(former: string, text: string, newline: string): string {
+  const [lines, endings] = [text.split('\n'), former.match(ANY_NEWLINE) ?? []]
+  const byPosition = [{ count: lines.length, added: false, removed: false }]
+  const kept: string[] = []
+  let [read, removed] = [0, 0]
+  for (const change of diffArrays(former.split(ANY_NEWLINE), lines, { timeout: DIFF_MS }) ?? byPosition) {
+    // A line that was edited appears as removed and then added.
+    const from = change.added ? read - removed : read
+    if (!change.added) read += change.count
+    removed = change.removed ? change.count : 0
+    for (let at = from; !change.removed && at < from + change.count; at++) {
+      const ending = (at < read && endings.at(at)) || newline
+      // An LF right after a CR would not be a line of its own.
+      kept.push(ending === '\n' && kept.at(-1) === '\r' && lines[kept.length] === '' ? '\r' : ending)
+    }
+  }
+  return lines.map((line, i) => (i < lines.length - 1 ? line + kept[i] : line)).join('')
 }
 
 function bytesOf(text: string, { encoding, hasBom }: Format): Uint8Array<ArrayBuffer> {

@@ -8,8 +8,7 @@ import { lazy, Pending } from '../loading.js'
 import { NoPreview } from '../pictures.js'
 import { placeOf } from '../places.js'
 import type { PreviewProps } from '../preview-props.js'
-import { followed, type Trail } from '../trail.js'
-import { draftAt, followDrafts } from './drafts.js'
+import { draftAt, followDrafts, originAt, type Origin } from './drafts.js'
 import { Editor } from './editor.js'
 import { convert, ENCODING_NAMES } from './encoding.js'
 import { LEGACY_ENCODINGS } from './legacy-encodings.js'
@@ -27,11 +26,11 @@ export function TextView({ file, isSmall, mayEdit }: PreviewProps): JSX.Element 
   const [draft, edit] = useState(mayEdit ? draftAt(place) : undefined)
   const [showsSource, setShowsSource] = useState(false)
   const [label, setLabel] = useState('')
-  const load = async (signal: AbortSignal): Promise<{ read: TextFile | undefined; trail?: Trail | undefined }> => {
+  const load = async (signal: AbortSignal): Promise<{ read: TextFile | undefined; origin?: Origin | undefined }> => {
     if (mayEdit) await followDrafts(signal)
-    const [read, trail] = await Promise.all([readText(url, signal), mayEdit ? followed({ place }, signal) : undefined])
+    const [read, origin] = await Promise.all([readText(url, signal), mayEdit ? originAt(place, signal) : undefined])
     if (mayEdit && draftAt(place) && !signal.aborted) edit(draftAt(place))
-    return { read, trail }
+    return { read, origin }
   }
   // The editor keeps the version that it started with.
   const { value, error } = useLoad(draft ? undefined : url, load, { dependsOn: `${file.size} ${file.mtimeMs}` })
@@ -80,7 +79,7 @@ export function TextView({ file, isSmall, mayEdit }: PreviewProps): JSX.Element 
           </button>
         )}
         {mayEdit && !isCut && isValid && (
-          <button type="button" onClick={() => edit({ base: content, trail: value.trail!, text })}>
+          <button type="button" onClick={() => edit({ base: content, ...value.origin!, text })}>
             <Icon name="rename" />
             Edit
           </button>
