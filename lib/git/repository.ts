@@ -19,6 +19,8 @@ export const PACKED_REFS = 'packed-refs'
 const SHALLOW = 'shallow'
 const STASH = 'refs/stash'
 const LOGS = 'logs/'
+/** The only reference to the uncommitted work that git has put aside for a rebase or a merge. */
+const AUTOSTASH = /^(rebase-(merge|apply)\/autostash|MERGE_AUTOSTASH)$/
 /** These leave room for git's suffix ".lock" in a name of 255 bytes. */
 const MAX_STEM_BYTES = 160
 const MAX_DEVICE_BYTES = 40
@@ -52,6 +54,7 @@ export function pathOfCopy(tree: Tree, folderPath: string, copy: Inode): string 
 
 /** Whether a file of a git directory holds tips, or the ends of a shallow history. Git ignores lock files and hidden files. */
 export function holdsTips(path: string): boolean {
+  if (AUTOSTASH.test(path)) return true
   return /^(packed-refs$|shallow$|(logs\/)?(HEAD$|refs\/))/.test(path) && !/\.lock$|\/\./.test(path)
 }
 
@@ -261,7 +264,8 @@ export class Repository {
     if (ref === STASH && log.lists(tip)) return !loose && isNewestStash(log, tip, current) ? ref : undefined
     if (ref !== STASH && log.hasLeft(tip)) return undefined
     // The stash and a detached HEAD become branches.
-    const home = ref.split('/').length > 2 ? ref : `refs/heads/${ref.replace('refs/', '')}`
+    const stem = AUTOSTASH.test(ref) ? 'stash' : ref.replace('refs/', '')
+    const home = ref.split('/').length > 2 ? ref : `refs/heads/${stem}`
     const clashes = await this.#clashes(home)
     const marked = conflictRef(this.#host.tree, clashes ? flattened(home) : home, source, tip.slice(0, 7))
     if (this.#at(marked) || (await this.#packedTip(marked))) return undefined
@@ -290,7 +294,8 @@ export class Repository {
 
   /** The path of a ref, or with `LOGS`, of its log. Each work tree has some refs of its own. */
   #placeOf(ref: string, folder = ''): string {
-    return (/^(HEAD|refs\/(bisect|worktree|rewritten)\/)/.test(ref) ? this.#files.own : '') + folder + ref
+    const isOwn = /^(HEAD|refs\/(bisect|worktree|rewritten)\/)/.test(ref) || AUTOSTASH.test(ref)
+    return (isOwn ? this.#files.own : '') + folder + ref
   }
 
   /** Throws EINVAL if another device has tidied up the copy meanwhile. */

@@ -266,6 +266,18 @@ test('the current stash gets a branch if only a copy of the list has it', async 
   )
 })
 
+test('a displaced autostash gets a branch', async (t) => {
+  const { put, init, tidy, drive } = await open(t)
+  await init('/built')
+  for (const [n, path] of ['rebase-merge/autostash', 'MERGE_AUTOSTASH'].entries()) {
+    await put(`/built/${path}`, tip(9))
+    await put(`/built/${path}${COPY}`, tip(n + 1))
+  }
+  await tidy()
+  const branches = await drive.fs.readdir('/built/refs/heads')
+  t.alike(branches.map((name) => name.replace(/-.*-/, ' ')).sort(), ['stash 1000000', 'stash 2000000'])
+})
+
 test('a copy of a folder of refs takes its name from a branch, which gets a conflict name', async (t) => {
   const { put, init, tidy, drive } = await open(t)
   await init('/built')
