@@ -3,6 +3,7 @@
  * the merge leaves the moved folder empty. It gets back what the moving device had in it. So does a git repository that
  * one device has removed while another worked in it, because its changed files are of no use without the rest.
  */
+import { foldersUpFrom, isGitDirectory } from '../git/directories.js'
 import { foldersAbove, foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
 import { folderName } from '../tree/tree-units.js'
@@ -29,6 +30,9 @@ interface Rescue {
 }
 
 type Step = () => void
+
+/** The entries of a work tree, of a repository, and of the git directory of a linked work tree. */
+const GIT_MARKS = [['.git'], ['HEAD', 'objects', 'refs'], ['HEAD', 'commondir']]
 
 export class EmptiedFolders {
   readonly #scene: Scene
@@ -75,9 +79,14 @@ export class EmptiedFolders {
     const isRescue = (one: Move): boolean =>
       ops.areConcurrent(one.id, removal) && !isByDfs(one) && !this.#scene.trash.leadsInto(one)
     const move = ops.changesOf(ino).filter(isMove).findLast(isRescue)
-    const id = this.#lastWorkIn(folder, removal) ?? move?.id
+    const work = this.#lastWorkIn(folder, removal)
+    const id = work ?? move?.id
     const last = move && id !== undefined && ops.hasSeen(move.id, id) ? move.id : id
-    if (last === undefined || !places.isOrdinary(folder, places.of(folder))) return undefined
+    if (last === undefined) return undefined
+    // Submodules and linked work trees have their git directories inside that of their repository.
+    const above = work === undefined ? [] : [...foldersUpFrom(tree, folder.parent)]
+    const top = above.findLast((one) => isGitDirectory(tree, one)) ?? folder
+    if (!places.isOrdinary(top, places.of(top))) return undefined
     return { id: last, removal, ...(move && { from: move.lost.dir }) }
   }
 
@@ -86,7 +95,7 @@ export class EmptiedFolders {
     const { tree, ops, places, knowsGit } = this.#scene
     const removed = new Set(knowsGit ? this.#removedFrom(folder.ino).map(({ name }) => name) : [])
     const had = (name: string): boolean => removed.has(name) || places.at({ dir: folder.ino, name }) !== undefined
-    if (!knowsGit || !(had('.git') || ['HEAD', 'objects', 'refs'].every(had))) return undefined
+    if (!knowsGit || !GIT_MARKS.some((names) => names.every(had))) return undefined
     if (isPutAside(folderName(tree, folder))) return undefined
     const isInside = (ino: number): boolean => {
       const inode = tree.get(ino)

@@ -1,5 +1,6 @@
 /** Git repositories on two devices need no repair (docs/guide/git.md). */
 import test from 'brittle'
+import { longTest } from '../helpers/long-test.js'
 import { branches, checkHealthy, git, repository } from '../helpers/repositories.js'
 import { until } from '../helpers/until.js'
 
@@ -57,6 +58,21 @@ test('stashes, detached commits, work trees and bare repositories keep their com
   t.ok(stashes.includes('): desk') && stashes.includes('): lap'), stashes)
   await checkHealthy(t, desk, ['desk', 'lap', 'tree-desk', 'tree-lap'])
   await checkHealthy(t, lap, ['desk', 'lap'], 'bare')
+})
+
+longTest('a work tree and a submodule come back whole if one device removes them while another commits', async (t) => {
+  const prepare = `git worktree add -q --detach ../tree; git clone -q --template= . ../source
+    git -c protocol.file.allow=always submodule -q add "$PWD/../source" lib; git commit -qm lib`
+  const { desk, lap, meet } = await repository(t, prepare)
+  const inTree = 'export GIT_DIR=../repo/.git/worktrees/tree'
+  await git(desk, 'git worktree remove ../tree; git rm -q lib; rm -rf .git/modules/lib; git commit -qm removed')
+  await git(lap, `${inTree}; commit in-tree`, 'tree')
+  await git(lap, 'commit in-lib', 'repo/lib')
+  await meet()
+  const subjectIn = (dir: string, setUp = 'true') => git(desk, `${setUp}; git log -1 --format=%s 2>&1 || true`, dir)
+  await until('the work tree is back', async () => (await subjectIn('tree', inTree)) === 'in-tree')
+  await until('the submodule is back', async () => (await subjectIn('repo/lib')) === 'in-lib')
+  t.is(await git(desk, 'git fsck --no-dangling --no-progress 2>&1', 'repo/lib'), '')
 })
 
 for (const [which, prepare] of [
