@@ -141,7 +141,10 @@ export class TrashReturns {
     const can = places.canAround(item.parent)
     // A move wins against a deletion too.
     const moves = ops.changesOf(item.ino).filter((one) => this.#isPlainMove(item.ino, one))
-    const origin = moves.findLast(({ id }) => ops.areConcurrent(id, trashing.id))?.gained ?? trashing.lost
+    // A move into one of the item's own folders has had no effect.
+    const isPossible = ({ dir }: Name): boolean => !tree.get(dir)?.nlink || !tree.isWithin(tree.get(dir)!, item)
+    const move = moves.findLast(({ id, gained }) => ops.areConcurrent(id, trashing.id) && isPossible(gained))
+    const origin = move?.gained ?? trashing.lost
     const { dir, left } = this.#homeOf(origin.dir, new Set([item.ino]))
     if (this.#isWrittenInCan(item)) left.push(...foldersFrom(tree, item.parent))
     const place = { dir, name: origin.name }
@@ -200,7 +203,7 @@ export class TrashReturns {
   #formerPlaceOf(folder: Inode): Name | undefined {
     const { places } = this.#scene
     const trashing = this.#trashings.get(folder.ino)?.at(-1)
-    if (!trashing && places.isTrash(folder)) return undefined
+    if (!trashing && (places.isTrash(folder) || places.isPartOfCan(folder.ino))) return undefined
     return trashing?.lost ?? (folder.nlink > 0 ? places.of(folder) : places.lastOf(folder))
   }
 }

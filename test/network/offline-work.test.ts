@@ -20,6 +20,19 @@ test('a folder comes back from the trash, and both devices say so until it is de
   for (const drive of group.drives) t.absent(await tells(drive))
 })
 
+test('undoing the return from a trash reports the move', async (t) => {
+  const group = await pair(t, { '/book/outline': 'outline' })
+  await group.write(
+    (desk) => trash(desk, 'book'),
+    (laptop) => laptop.fs.writeFile('/book/chapter', 'work'),
+  )
+  await expectFiles(t, group, ['/book/chapter=work', '/book/outline=outline'])
+  const [desk] = group.drives
+  const [{ lines }] = await desk.mergeSummaries()
+  t.is((await desk.undoChange(lines[0].id!)).undone, 1)
+  t.absent((await filesOf(desk)).includes('/book/chapter=work'))
+})
+
 test('unrelated files that are trashed under one name are no conflict', async (t) => {
   const group = await pair(t, { '/work/notes': 'old', '/home/notes': 'home' })
   await group.write(

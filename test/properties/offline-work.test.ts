@@ -142,6 +142,12 @@ test('a return from the trash does not give way to a second trashing that has no
   t.is(restingAfter(parse(steps), THREE), 'd/f=1 d/n=2')
 })
 
+test('a trashed folder that another device has moved into its own subfolder comes back to its former place', (t) => {
+  const start = parse('1 mkdir p/a, 1 mkdir p/b, 1 mv d/f p/a/f, 1 sync, 1 rest')
+  const moves = parse(`1 mv p/a p/b/a, 1 mv p/b ${CAN}/b, 2 mv p/b p/a/b`)
+  t.is(restingAfter([...start, ...moves]), 'p/b/a/f=1')
+})
+
 test('a save that has followed the first step of another one comes back from the backup name', (t) => {
   for (const save of ['by rename', 'by removing', 'by exchange'])
     for (const steps of bothOrders('mv d/f d/f~', SAVES[save])) {

@@ -101,7 +101,7 @@ export class Undo {
   }
 
   #count({ what, at, from, formerIno }: Task): void {
-    this.#undone += Number((from ?? at).kind === 'ordinary')
+    this.#undone += Number(at.kind === 'ordinary' || from?.kind === 'ordinary')
     const ino = what !== 'added' ? this.#find(from ?? at)?.there?.ino : undefined
     if (ino !== undefined) this.#revived.push({ ino, formerIno })
   }
