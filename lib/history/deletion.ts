@@ -25,6 +25,10 @@ export class Deletion {
   /** Files that were in use. They belong to the deletion only if it was already under way. */
   #inUse: Removal[] = []
   readonly #rejected: Removal[] = []
+  /** The times at which files of the deletion were written shortly before it. */
+  readonly #recentWritesMs: number[] = []
+  /** The last of these that a pause followed. The folder was in use until then, so earlier removals were ordinary work. */
+  #usedUntilMs = -Infinity
 
   /** `last` is the removal that ended the deletion. `take` receives the removals that belong to it, newest first. */
   constructor(last: Removal, take: (removal: Removal) => void) {
@@ -35,11 +39,19 @@ export class Deletion {
 
   /** No removal before this time can belong to the deletion, unless a later one extends it. */
   get horizonMs(): number {
-    return this.#reachMs - MAX_PAUSE_MS
+    return Math.max(this.#reachMs - MAX_PAUSE_MS, this.#usedUntilMs)
   }
 
   /** Offers the next older removal, which must not be before `horizonMs`. */
   add(removal: Removal): void {
+    const quietMs = this.#reachMs - BURST_GAP_MS
+    if (removal.timeMs < quietMs)
+      for (const ms of this.#recentWritesMs.splice(0))
+        if (ms < quietMs) this.#usedUntilMs = Math.max(this.#usedUntilMs, ms)
+    if (removal.timeMs < this.#usedUntilMs) {
+      this.#rejected.push(removal)
+      return
+    }
     if (wasInUse(removal)) {
       this.#inUse.push(removal)
       return
@@ -54,6 +66,7 @@ export class Deletion {
   }
 
   #accept(removal: Removal): void {
+    if (!removal.isDir && removal.mtimeMs > this.horizonMs) this.#recentWritesMs.push(removal.mtimeMs)
     if (this.#phase !== 'doubtful') {
       if (this.#phase === 'final-burst' && !removal.isDir) this.#finalBurstFiles++
       return this.#commit(removal)

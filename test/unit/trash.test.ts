@@ -323,6 +323,19 @@ test('the end of a rebase is not the latest deletion, even if git wrote nothing'
   t.is((await drive.undelete('/p/.git/rebase-merge')).files, 1)
 })
 
+test('a deleted folder comes back without the files that were removed before its last write', async (t) => {
+  const earlier = ['/d/db-wal', ...Array.from({ length: 20 }, (_, n) => `/d/old${n}`)]
+  const { drive, wait } = await openDrive(t, ['/d/db', ...earlier])
+  for (const path of earlier) await drive.rm(path)
+  wait(500)
+  await drive.fs.writeFile('/d/db', 'another database')
+  await drive.sync()
+  wait(8000)
+  await removeTree(drive, '/d')
+  t.is((await drive.undelete('/d')).hasOlder, true)
+  t.alike(await filesIn(drive, ''), ['/d/db'])
+})
+
 test('a deleted repository comes back without a rebase that had ended before a commit', async (t) => {
   const { drive, wait } = await openDrive(t, [...GIT, ...numbered('/p/.git/rebase-merge', 12)])
   await removeTree(drive, '/p/.git/rebase-merge')
