@@ -182,6 +182,7 @@ function noticeTakenPath(scene: Scene, { file, steps, moves }: Version): void {
   const path = hasLeft ? presentPlace(scene, last.place, last.id) : undefined
   const other = path && places.at(path)?.inode
   if (!last || !other?.isFile || other === file || file.nlink === 0 || tree.rows.conflicts.has(file.ino)) return
+  if (!places.isOrdinary(other, path!)) return
   const hasCopy = rivalsOf(scene, { file: other, steps: [] }).some((copy) => hasSameContent(tree, copy, file))
   if (!hasCopy && ops.writesTo(other.ino).some((id) => ops.areConcurrent(id, last.id)))
     scene.notice({ kind: 'path-taken', ino: file.ino, other: other.ino, op: last.id })

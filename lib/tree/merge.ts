@@ -95,6 +95,7 @@ export class Merge {
     listCopies(this.#state, op, id, linked)
     for (const move of this.#moves.toRepeat(op, view, overridden)) this.#repeat(move, id, view, time)
     if (op.type === 'unlink') restoreTwin(this.#state, this.#names, op, id, view)
+    if (op.type === 'unlink') restoreLeftFiles(this.#state, this.#steps, op, id)
     return ''
   }
 

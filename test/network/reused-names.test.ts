@@ -2,6 +2,7 @@
 import test, { type Assert } from 'brittle'
 import type { Drive } from '../../lib/drive.js'
 import type { Group } from '../helpers/group.js'
+import { longTest } from '../helpers/long-test.js'
 import { expectFiles, pair, saveByRename, trash } from '../helpers/two-offline.js'
 import { until } from '../helpers/until.js'
 
@@ -37,7 +38,7 @@ for (const text of ['letter', 'bill']) {
   })
 }
 
-test('trashing a copy leaves the file that another device has moved to that name', async (t) => {
+longTest('trashing a copy leaves the file that another device has moved to that name', async (t) => {
   const copyAndTrash: Work = async (drive) => {
     await drive.fs.writeFile('/docs/deed', 'deed')
     await trash(drive, 'deed', '/docs')
@@ -55,7 +56,7 @@ test('trashing a copy leaves the file that another device has moved to that name
   )
 })
 
-test('two saves of a document stay together if one is moved afterwards', async (t) => {
+longTest('two saves of a document stay together if one is moved afterwards', async (t) => {
   const group = await pair(t, { '/report': 'old' })
   await group.write(
     (desk) => saveByRename(desk, '/report', 'desk'),
@@ -84,7 +85,7 @@ test('a file that is overwritten without being read does not replace the filed d
   }
 })
 
-test('both documents stay if each device files its own', async (t) => {
+longTest('both documents stay if each device files its own', async (t) => {
   const overwrite: Work = async ({ fs }) => {
     await fs.writeFile('/scan', 'payslip')
     await fs.rename('/scan', '/payslip')
@@ -92,7 +93,7 @@ test('both documents stay if each device files its own', async (t) => {
   await inBothOrders(t, { '/scan': 'receipt' }, [file, overwrite], ['/payslip=payslip', '/receipt=receipt'])
 })
 
-test('the filed document stays alone if the file that overwrote it has been deleted', async (t) => {
+longTest('the filed document stays alone if the file that overwrote it has been deleted', async (t) => {
   const overwrite: Work = async (drive) => {
     await drive.fs.writeFile('/scan', 'payslip')
     await drive.sync()

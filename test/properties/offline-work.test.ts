@@ -156,6 +156,11 @@ test('a save that has followed the first step of another one comes back from the
     }
 })
 
+test('a file gets its name back when the namesake that has displaced it is removed', (t) => {
+  for (const steps of bothOrders('create d/n, write d/n T', 'create d/n, write d/n T, rm d/n'))
+    t.is(restingAfter(steps), 'd/f=1 d/n=2')
+})
+
 test('a moved file leaves the namesakes that it had displaced or absorbed, also if a third has the name', (t) => {
   const after = (text: number): string => {
     const writes = [2, text, 4].flatMap((one, i) => parse(`${i + 1} create d/n, ${i + 1} write d/n ${one}`))

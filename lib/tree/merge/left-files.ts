@@ -1,20 +1,21 @@
 /**
- * Lets the move of a file leave its namesakes behind (docs/internals/merging.md, "One name for two items"). If a device moves
+ * Lets a file leave its namesakes behind (docs/internals/merging.md, "One name for two items"). If a device moves or removes
  * its file without knowing that it has displaced another, or has absorbed an equal one, that file gets the name back. The
  * result is then the same in either order. This rule applies only to ops with the mark `merge-4`.
  */
 import type { Time } from '../../clock.js'
-import type { RenameOp } from '../../log/ops.js'
+import type { RenameOp, UnlinkOp } from '../../log/ops.js'
 import { splitSuffix } from '../companions.js'
 import { isCopyNumber } from './numbers.js'
 import { markOf, placementsBy, removedBy, type Placement } from './placements.js'
 import { authorOf, type MergeInode, type MergeState } from './state.js'
 import type { MergeSteps } from './steps.js'
 
-/** Call it after a rename has succeeded. */
-export function restoreLeftFiles(state: MergeState, steps: MergeSteps, op: RenameOp, id: number): void {
-  if (!state.isMerge4 || op.exchange || op.basis?.keeps) return
-  const copies = state.everyCopyOf(op.ino)
+/** Call it after the op has succeeded. */
+export function restoreLeftFiles(state: MergeState, steps: MergeSteps, op: RenameOp | UnlinkOp, id: number): void {
+  if (!state.isMerge4 || op.basis?.keeps || (op.type === 'rename' ? op.exchange : state.linked(op.ino))) return
+  // After a removal, twins.ts decides on the files that were dropped.
+  const copies = op.type === 'rename' ? state.everyCopyOf(op.ino) : state.conflictsOf(op.ino)
   // A journal belongs beside its own version of the database, wherever that is.
   if (copies.length === 0 || splitSuffix(op.name).suffix !== '') return
   const arrivals = copies.flatMap((file) => arrivalAt(state, file, op) ?? [])
@@ -23,7 +24,7 @@ export function restoreLeftFiles(state: MergeState, steps: MergeSteps, op: Renam
 }
 
 /** The unseen op that has put `file` at the name which `op` frees, unless its device has removed the file since. */
-function arrivalAt(state: MergeState, { ino, isDir }: MergeInode, op: RenameOp): Placement | undefined {
+function arrivalAt(state: MergeState, { ino, isDir }: MergeInode, op: RenameOp | UnlinkOp): Placement | undefined {
   const id = isDir || isCopyNumber(ino) ? undefined : state.unseenPlacements(ino).at(-1)
   const arrival = id === undefined ? undefined : placementsBy(state.opOf(id), id).find((one) => one.ino === ino)
   if (!arrival?.name.equals(op.name) || state.resolve(arrival.parent) !== state.resolve(op.parent)) return undefined
