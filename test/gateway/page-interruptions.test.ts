@@ -231,3 +231,15 @@ longTest('an abandoned upload is resumed only for the same contents and the same
     t.is(starts, folder === 'same' ? 1 : 2)
   }
 })
+
+longTest('an upload fails if its file is changed while it waits', async (t) => {
+  const { page } = await twoWithPage(t)
+  const local = join(scratchDir(t), 'draft')
+  fs.writeFileSync(local, 'first')
+  const { reached, release } = await hold(page, '**/uploads?**')
+  await page.getByLabel('Files to upload').setInputFiles(local)
+  await reached
+  fs.writeFileSync(local, 'saved again')
+  release()
+  await t.execution(page.getByText('changed or removed since you chose it').waitFor())
+})

@@ -103,7 +103,7 @@ export function Prompt({
       <form
         onSubmit={(event) => {
           event.preventDefault()
-          const text = field.current!.value.trim()
+          const text = field.current!.value === value ? value : field.current!.value.trim()
           if (text) onDone(text)
         }}
       >

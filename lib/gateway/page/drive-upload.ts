@@ -9,7 +9,7 @@ import { codeFrom } from './loading.js'
 import type { Picked } from './picking.js'
 import { below, pathArg } from './places.js'
 import { followed, type Trail } from './trail.js'
-import { CANCELED, enqueue, type Send } from './uploads.js'
+import { CANCELED, checkReadable, enqueue, type Send } from './uploads.js'
 
 /** Below the limit that nginx puts on a request by default. */
 const SMALL_REQUEST_BYTES = 1_000_000
@@ -121,6 +121,7 @@ async function send(
       onError: (error) => reject(errorOf(statusOf(error), (error as Answered).originalResponse?.getBody())),
       onShouldRetry: (error) => {
         const status = statusOf(error)
+        if (status === 0) checkReadable(file).catch(giveUp)
         // A proxy that refuses a large request may close the connection before the browser has read its answer.
         if ((status === 413 || status === 0) && one.options.chunkSize === Infinity) {
           one.options.chunkSize = SMALL_REQUEST_BYTES
@@ -130,10 +131,11 @@ async function send(
         return [0, 423, 502, 503, 504].includes(status)
       },
     })
-    const cancel = (): void => {
+    const giveUp = (error: Error): void => {
       one.abort(true).catch(() => {})
-      reject(new Error(CANCELED))
+      reject(error)
     }
+    const cancel = (): void => giveUp(new Error(CANCELED))
     signal.addEventListener('abort', cancel)
     const start = async (): Promise<void> => {
       for (const earlier of await one.findPreviousUploads()) {

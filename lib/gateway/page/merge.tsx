@@ -8,6 +8,7 @@ import { Dialog } from './dialog.js'
 import { sentence } from './format.js'
 import { useLoad } from './loader.js'
 import { codeFrom, Pending } from './loading.js'
+import { attempt } from './notices.js'
 import { pathArg, placeOfPath } from './places.js'
 import type { MergePreview, Side } from './types.js'
 
@@ -45,16 +46,19 @@ export function Merge({ name, copy, onClose, onSave }: Props): JSX.Element {
   const [, redraw] = useState(0)
   const token = preview?.token ?? ''
   // A text area has plain line ends.
-  const draft = preview?.draft?.replaceAll('\r\n', '\n')
+  const draft = preview?.draft?.replace(/\r\n?/g, '\n')
   const edited = edits.get(token) ?? draft
   const close = useConfirmedClose(edited !== draft && DISCARD, () => {
     edits.delete(token)
     onClose()
   })
-  const save = (): void => {
-    const text = preview?.draft?.includes('\r\n') ? edited?.replaceAll('\n', '\r\n') : edited
-    onSave({ token, ...(text !== undefined && { text }) })
-  }
+  const save = (): void =>
+    attempt(async () => {
+      const raw = preview?.draft
+      if (raw === undefined || edited === undefined) return onSave({ token })
+      const { withEndingsOf } = await codeFrom(import('./text/line-endings.js'))
+      onSave({ token, text: withEndingsOf(raw, edited, raw.includes('\r\n') ? '\r\n' : '\n') })
+    })
   return (
     <Dialog title={`Merge “${name}”`} onClose={close} wide={preview !== undefined}>
       {!preview ? (

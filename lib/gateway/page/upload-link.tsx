@@ -9,7 +9,7 @@ import { Name } from './name.js'
 import { attempt } from './notices.js'
 import { pickedFrom, UploadButton, type Picked } from './picking.js'
 import { choose } from './questions.js'
-import { CANCELED, enqueue, Uploads, type Send } from './uploads.js'
+import { CANCELED, checkReadable, enqueue, Uploads, type Send } from './uploads.js'
 
 const MAX_TRIES = 3
 
@@ -102,6 +102,7 @@ async function send(base: string, file: File, ...[onProgress, signal]: Parameter
     } catch (error) {
       if (!isPassing(error) || tries === MAX_TRIES) throw error
     }
+    await checkReadable(file)
     await persistently(() => get(`${base}/about`, signal), signal)
   }
 }

@@ -107,3 +107,12 @@ export function Uploads(): JSX.Element | null {
     </section>
   )
 }
+
+/** Throws if the file has been changed or removed since it was chosen. A request reports that like a lost connection. */
+export async function checkReadable(file: File): Promise<void> {
+  try {
+    await file.slice(0, 1).arrayBuffer()
+  } catch (error) {
+    throw new Error('it has been changed or removed since you chose it', { cause: error })
+  }
+}

@@ -92,6 +92,8 @@ export async function save(draft: Draft): Promise<'saved' | 'copied' | 'canceled
     if (choice === AS_COPY) {
       const copy = await underFreeName(place, create)
       notify(`Saved your version as “${nameOf(copy)}”.`)
+      // The user may have typed while the request was running.
+      if (draft.text !== text) return 'canceled'
       drafts.delete(draft)
       return 'copied'
     }

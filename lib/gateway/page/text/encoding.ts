@@ -1,6 +1,6 @@
 /** Converts between the bytes of a text file and its text, so that saving a file keeps its encoding and line endings. */
 import { getBOMEncoding, legacyHookDecode } from '@exodus/bytes/encoding-browser.js'
-import { diffArrays } from 'diff'
+import { withEndingsOf } from './line-endings.js'
 
 export interface Format {
   encoding: 'utf-8' | 'utf-16le' | 'utf-16be'
@@ -26,8 +26,6 @@ export interface DecodedFile extends Decoded {
 export const ENCODING_NAMES = { 'utf-8': 'UTF-8', 'utf-16le': 'UTF-16', 'utf-16be': 'UTF-16' }
 const BOM = '\uFEFF'
 const SAMPLE_CHARS = 8000
-const DIFF_MS = 1000
-const ANY_NEWLINE = /\r\n?|\n/g
 
 /**
  * A byte-order mark selects the encoding, which is UTF-8 otherwise. Returns undefined for a binary file. `isCut`: the
@@ -61,26 +59,6 @@ function linesOf(raw: string): Pick<DecodedFile, 'text' | 'mixed'> & Pick<Format
 
 export function encode({ text, format, mixed }: Decoded): Uint8Array<ArrayBuffer> {
   return bytesOf(mixed ? withEndingsOf(mixed, text, format.newline) : text.replaceAll('\n', format.newline), format)
-}
-
-/** Each line keeps its ending, because the difference matters in a patch or a CSV file. New lines get `newline`. */
-function withEndingsOf(former: string, text: string, newline: string): string {
-  const [lines, endings] = [text.split('\n'), former.match(ANY_NEWLINE) ?? []]
-  const byPosition = [{ count: lines.length, added: false, removed: false }]
-  const kept: string[] = []
-  let [read, removed] = [0, 0]
-  for (const change of diffArrays(former.split(ANY_NEWLINE), lines, { timeout: DIFF_MS }) ?? byPosition) {
-    // A line that was edited appears as removed and then added.
-    const from = change.added ? read - removed : read
-    if (!change.added) read += change.count
-    removed = change.removed ? change.count : 0
-    for (let at = from; !change.removed && at < from + change.count; at++) {
-      const ending = (at < read && endings.at(at)) || newline
-      // An LF right after a CR would not be a line of its own.
-      kept.push(ending === '\n' && kept.at(-1) === '\r' && lines[kept.length] === '' ? '\r' : ending)
-    }
-  }
-  return lines.map((line, i) => (i < lines.length - 1 ? line + kept[i] : line)).join('')
 }
 
 function bytesOf(text: string, { encoding, hasBom }: Format): Uint8Array<ArrayBuffer> {
