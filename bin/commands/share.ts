@@ -1,10 +1,14 @@
 import type { Command } from 'commander'
+import { once } from 'node:events'
+import { get } from 'node:http'
+import { ownSocketPath } from '../../lib/client/http-request.js'
 import { fail, isDfsError } from '../../lib/errors.js'
 import type { AccessFile } from '../../lib/gateway/access-file.js'
 import { checkShareable, DEFAULT_UPLOAD_BYTES, idOf, Shares, type Share } from '../../lib/gateway/shares.js'
 import { passphraseText } from '../../lib/keys/passphrase-forms.js'
 import { readPassphrase } from '../../lib/keys/passphrase.js'
 import { rooted } from '../../lib/node-fs/paths.js'
+import { socketAddress } from '../../lib/util/socket-address.js'
 import { NOT_UTF8 } from '../../lib/util/text.js'
 import { openAccess } from '../access.js'
 import { run, usage, type Context, type GlobalOptions } from '../context.js'
@@ -89,6 +93,7 @@ Examples:
           shares.end(idOf(share))
           throw error
         })
+        await bindLinks(context.config.store)
         const url = addressOf(share, outer ?? local)
         if (options.json) return writeJson({ id: idOf(share), url, expiresMs, upload: share.upload })
         if (process.stdout.isTTY && outer) process.stdout.write(`${(await import('uqr')).renderUnicodeCompact(url)}\n`)
@@ -96,6 +101,13 @@ Examples:
         if (!outer) context.notice(localLinkNotice(isShared))
       }),
     )
+}
+
+/** Listing the links makes the server note their items, which a script may move as soon as this command has ended. */
+async function bindLinks(store: string): Promise<void> {
+  const address = socketAddress(ownSocketPath(store, 'http'))
+  const request = get({ socketPath: address.path, path: '/shares', agent: false }, (answer) => answer.resume())
+  await once(request, 'close').finally(() => address.release())
 }
 
 async function list(context: Context, access: AccessFile, { json }: Options): Promise<void> {

@@ -11,6 +11,7 @@
 import { systemTimers, toMs } from '../clock.js'
 import { Drive } from '../drive.js'
 import type { Op } from '../log/ops.js'
+import { saveIn } from '../tree/history-facts.js'
 import { globalIdOf, INO_HIGH, ROOT_INO, type Inode } from '../tree/inode.js'
 import { split } from '../vfs/path-api.js'
 import { Alarm } from '../util/alarm.js'
@@ -35,7 +36,7 @@ interface Event {
   over: number
   /** For a name that was removed: its file has been deleted. For one that was assigned: the file is new. */
   isBirthOrDeath: boolean
-  /** The op records that the new file has taken the name of this one at once. */
+  /** The op records that the new file is a save of this one. */
   predecessor?: number | undefined
 }
 
@@ -244,7 +245,7 @@ function eventsOf(op: Op): (Event & { dir: number; name: Buffer })[] {
   const timeMs = toMs(op.time.sec, op.time.nsec)
   const facts = {
     isBirthOrDeath: op.type === 'create' || op.type === 'unlink',
-    predecessor: op.facts?.succession?.predecessor,
+    predecessor: saveIn(op.facts)?.predecessor,
   }
   const own = { dir: op.parent, name: op.name, timeMs, ino: op.ino, over: 0, ...facts }
   if (op.type !== 'rename') return [{ ...own, isGiven: op.type !== 'unlink' }]

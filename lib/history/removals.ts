@@ -1,5 +1,6 @@
 /** Reads the removals of single names at or below a path, newest first. */
 import { isDeepStrictEqual } from 'node:util'
+import { logOf } from '../replica/concurrency.js'
 import { JOURNALS, splitSuffix, type Suffix } from '../tree/companions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import type { NameStep } from '../tree/steps.js'
@@ -32,7 +33,7 @@ export interface Removal {
   isReplaced: boolean
   /** Its name has another file now, which is neither a saved version nor a copy of it. False in a work tree. */
   isNameReused: boolean
-  /** The same name in the same folder was deleted again later. */
+  /** The same name in the same folder was deleted again later. Or it is a journal, and its database has changed since. */
   isSuperseded: boolean
   /** That later file was neither a saved version nor a copy of this one. False in a work tree. */
   isNamesake: boolean
@@ -53,6 +54,8 @@ export class Removals {
   readonly #folders: Folders
   /** By key, which is unique to a name and its folder. */
   readonly #deleted = new RecentMap<string, Inode | 'evicted'>(REMEMBERED_NAMES)
+  /** The keys of the names over which a file was renamed. */
+  readonly #replaced = new RecentMap<string, true>(REMEMBERED_NAMES)
   /** The earliest deletion so far of each journal, by its folder and name. */
   readonly #journals = new RecentMap<string, NameStep>(REMEMBERED_NAMES)
   readonly #areTemporary = new WeakMap<Folder, boolean>()
@@ -98,7 +101,8 @@ export class Removals {
     if (isReplaced && this.#deleted.get(key) === 'evicted') return undefined
     const known = this.#deleted.get(key)
     const later = known === 'evicted' ? undefined : known
-    if (!isReplaced) this.#deleted.set(key, inode)
+    if (isReplaced) this.#replaced.set(key, true)
+    else this.#deleted.set(key, inode)
     const isInTemporaryFolder = this.#isTemporaryFolder(folder)
     return {
       folder,
@@ -116,11 +120,21 @@ export class Removals {
       // If the new version has moved on, the old one was not lost.
       isReplaced: isReplaced || (role === 'replaced' && tree.rows.dentry(step.ino, step.key) === 0),
       isNameReused: role === undefined && this.#isOtherDocument(folder, folders.occupant(folder, name), inode),
-      isSuperseded: later !== undefined,
+      isSuperseded: later !== undefined || this.#isOutdatedJournal(step, name),
       isNamesake: role === undefined && this.#isOtherDocument(folder, later, inode),
       isInTemporaryFolder,
       isTemporary: isInTemporaryFolder || role === 'backup' || this.#isTemporary(folder, name, inode),
     }
+  }
+
+  /** Beside a database that was written or replaced after its removal, a journal would be applied to the wrong version. */
+  #isOutdatedJournal({ ino: dir, op, tMs }: NameStep, name: Buffer): boolean {
+    const { stem, suffix } = splitSuffix(name)
+    const key = suffix === '-wal' ? this.#host.tree.keyOf(dir, stem)?.toString('latin1') : undefined
+    const database = key === undefined ? undefined : this.#deleted.get(key)
+    if (database === undefined || database === 'evicted') return false
+    const isSameLog = logOf(database.version) === logOf(op)
+    return this.#replaced.has(key!) || (isSameLog ? database.version > op : mtimeMsOf(database) > tMs)
   }
 
   #isOtherDocument(folder: Folder, now: Inode | undefined, deleted: Inode): boolean {

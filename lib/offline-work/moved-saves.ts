@@ -75,7 +75,9 @@ function join(scene: Scene, stray: Version, home: Home): void {
   const { tree, places, edits } = scene
   const [{ file }, from, there] = [stray, placeOf(scene, stray), places.at(home.place)?.inode]
   if (!from || !there || there === file) return
-  const isRecorded = [...stray.steps, ...home.version.steps].every(({ isSave }) => isSave)
+  const isRecorded = [...stray.steps, ...home.version.steps].every(
+    ({ ino, isSave }) => isSave && scene.ops.overwritesOf(ino).length === 0,
+  )
   // The files with which it shares a name, other than the versions of its document
   const rivals = rivalsOf(scene, stray).filter(
     (one) => one.parent === file.parent && !areRelated(scene, one.ino, file.ino),

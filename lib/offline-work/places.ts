@@ -7,6 +7,7 @@ import { isCopyNumber } from '../tree/merge/numbers.js'
 import { SystemFolder, TEMPORARY } from '../tree/system-folder.js'
 import { TreeUnits } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
+import type { Unit } from '../tree/units.js'
 import { entriesOf } from '../tree/walk.js'
 import { bytesOf, type Name } from './recent-ops.js'
 
@@ -130,16 +131,26 @@ export class Places {
    * Whether a file or folder is in a visible place: not in a trash, a snapshot or a copy that dfs is still making, and not
    * among files that belong together.
    */
-  isOrdinary(inode: Inode, { dir, name }: Name): boolean {
+  isOrdinary(inode: Inode, place: Name): boolean {
+    return this.#kindAt(inode, place) === 'file'
+  }
+
+  /** The same, but it may be a database with a journal. */
+  isVisible(inode: Inode, place: Name): boolean {
+    const kind = this.#kindAt(inode, place)
+    return kind === 'file' || kind === 'database'
+  }
+
+  #kindAt(inode: Inode, { dir, name }: Name): Unit['kind'] | undefined {
     const tree = this.#tree
-    if (this.foldersInTrash(dir).length > 0 || (inode.isDir && isTrashName(name))) return false
-    if (new SystemFolder(tree).contains(inode)) return false
+    if (this.foldersInTrash(dir).length > 0 || (inode.isDir && isTrashName(name))) return undefined
+    if (new SystemFolder(tree).contains(inode)) return undefined
     const folders = [...foldersUpFrom(tree, dir)].map((folder) => ({ dir: folder.ino, name: this.of(folder).name }))
-    if ([name, ...folders.map((folder) => folder.name)].some((one) => one.startsWith(TEMPORARY))) return false
+    if ([name, ...folders.map((folder) => folder.name)].some((one) => one.startsWith(TEMPORARY))) return undefined
     // A repository that git is still creating has only its name.
     const isUnfinished = (dir: number): boolean => !this.at({ dir, name: 'HEAD' }) && !this.at({ dir, name: '.git' })
-    if (folders.some((folder) => folder.name.endsWith('.git') && isUnfinished(folder.dir))) return false
-    return new TreeUnits(tree).of(dir, name).kind === 'file'
+    if (folders.some((folder) => folder.name.endsWith('.git') && isUnfinished(folder.dir))) return undefined
+    return new TreeUnits(tree).of(dir, name).kind
   }
 
   /** A folder and those above it, without the root. A removed folder counts where it was last. */

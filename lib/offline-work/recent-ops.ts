@@ -55,6 +55,7 @@ export class RecentOps {
   readonly #stepsTo = new Map<number, Step[]>()
   readonly #attributeOps = new Map<number, { id: number; op: SetAttrOp | XattrOp }[]>()
   readonly #overwrites = new Map<number, Overwrite[]>()
+  readonly #appends = new Set<number>()
   readonly #facts = new Map<number, Facts>()
 
   /** It reads from the start of the `window` to the end of the logs. */
@@ -114,6 +115,16 @@ export class RecentOps {
   attributesUnseenBy(ino: number, by: number): (SetAttrOp | XattrOp)[] {
     const unseen = this.#attributeOps.get(ino)?.filter(({ id }) => !this.hasSeen(by, id)) ?? []
     return unseen.sort((a, b) => this.compare(a.id, b.id)).map(({ op }) => op)
+  }
+
+  /** The changes of a file's attributes by people that are concurrent with the op `other`. */
+  attributesBeside(ino: number, other: number): (SetAttrOp | XattrOp)[] {
+    const all = this.#attributeOps.get(ino) ?? []
+    return all.flatMap(({ id, op }) => (!this.isTidying(id) && this.areConcurrent(id, other) ? op : []))
+  }
+
+  isAppend(id: number): boolean {
+    return this.#appends.has(id)
   }
 
   factsOf(id: number): Facts | undefined {
@@ -182,6 +193,7 @@ export class RecentOps {
       add(this.#attributeOps, op.ino, { id, op })
     if (op.type === 'content' && op.facts?.overwritten)
       add(this.#overwrites, op.ino, { id, base: op.base, mtime: op.facts.overwritten })
+    if (op.type === 'content' && op.appends) this.#appends.add(id)
     const step = this.#stepOf(op, id)
     if (step) add(this.#stepsFrom, step.predecessor, step)
     if (step) add(this.#stepsTo, step.ino, step)

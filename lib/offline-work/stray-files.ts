@@ -10,6 +10,9 @@ import { entriesOf } from '../tree/walk.js'
 import { bytesOf } from './recent-ops.js'
 import type { Scene } from './scene.js'
 
+/** Recognizes a git directory that has lost its other files, including that of a submodule or a linked work tree. */
+const GIT_DIRECTORY = /\/\.git(\/worktrees\/[^/]+|\/modules(\/(?!refs(\/|$))[^/]+)+)?$/
+
 /** Whether a file or folder is no sign of work. To stage new contents, git writes objects besides its index. */
 export function isStray({ tree, places }: Scene, inode: Inode): boolean {
   const dir = inode.nlink === 1 || (inode.isDir && inode.nlink > 0) ? tree.get(places.parentOf(inode)) : undefined
@@ -17,7 +20,8 @@ export function isStray({ tree, places }: Scene, inode: Inode): boolean {
   const name = plainName(bytesOf(places.of(inode).name)).toString('latin1')
   if (inode.isDir) return name === PYTHON_CACHE
   const folder = dir.ino === ROOT_INO ? '' : places.of(dir).name
-  const isIndex = name === 'index' && (folder === '.git' || isGitDirectory(tree, dir))
+  const isIndex =
+    name === 'index' && (isGitDirectory(tree, dir) || GIT_DIRECTORY.test(places.pathOf(dir).toString('latin1')))
   return inode.isFile && (isIndex || isRegenerated(name, folder))
 }
 

@@ -4,17 +4,14 @@
  */
 import { foldersUpFrom, inodeBelow } from '../git/directories.js'
 import { foldersFrom, permissionsOf } from '../tree/inode-permissions.js'
-import { ROOT_INO, S_IFDIR, type Inode } from '../tree/inode.js'
-import type { Permissions } from '../tree/permissions.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
+import { PRIVATE_FOLDER, type Permissions } from '../tree/permissions.js'
 import { listingOf } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
 import { unitOf, type Unit } from '../tree/units.js'
 import { isMove, type Move, type Name, type NameChange } from './recent-ops.js'
 import type { Scene } from './scene.js'
 import { isStray } from './stray-files.js'
-
-/** Stands for a folder whose permissions are no longer known. */
-const PRIVATE: Permissions = { mode: S_IFDIR | 0o700, uid: 0, gid: 0 }
 
 /** A folder outside the trash, and the permissions of the folders for which it stands. */
 interface Home {
@@ -192,7 +189,7 @@ export class TrashReturns {
     const folder = tree.get(ino)
     if (folder?.nlink && !places.isTrashed(folder)) return { dir: folder.ino, left: foldersFrom(tree, folder.ino) }
     const place = folder && !below.has(folder.ino) ? this.#formerPlaceOf(folder) : undefined
-    if (!folder || !place) return { dir: ROOT_INO, left: [PRIVATE] }
+    if (!folder || !place) return { dir: ROOT_INO, left: [PRIVATE_FOLDER] }
     const above = this.#homeOf(place.dir, below.add(folder.ino))
     const wanted = { dir: above.dir, name: place.name }
     const there = places.at(wanted)?.inode

@@ -52,9 +52,14 @@ export class TreeEdits {
   }
 
   /** Recreates an earlier version of a file as a document of its own, which later changes to the file do not withdraw. */
-  copyVersion(file: Inode, version: Omit<Content, 'chunk'>, to: Name): void {
+  copyVersion(
+    file: Inode,
+    version: Omit<Content, 'chunk'>,
+    to: Name,
+    attributes: Pick<Original, 'uid' | 'left'>,
+  ): void {
     this.#host.reserve()
-    const original = { ...originalOf(this.#tree, file, []), mtime: version.mtime }
+    const original = { ...originalOf(this.#tree, file, []), ...attributes, mtime: version.mtime, linkKey: undefined }
     this.#writer.copy(original, this.#placeOf(to), { ...version, chunk: chunksIn(this.#tree) })
   }
 

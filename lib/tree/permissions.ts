@@ -85,3 +85,6 @@ function leastAccess({ mode, acl }: Permissions): number {
   const entries = acl ? (parseAcl(acl) ?? [{ tag: 0, perm: 0 }]) : []
   return entries.reduce((bits, { tag, perm }) => (tag === ACL_OWNER ? bits : bits & perm), mode & (mode >> 3) & 7)
 }
+
+/** Stands for a folder whose permissions are not known. Whatever has been in it stays private. */
+export const PRIVATE_FOLDER: Permissions = { mode: S_IFDIR | 0o700, uid: 0, gid: 0 }

@@ -30,6 +30,7 @@ const SAVES: Record<string, Change> = {
   },
   'as vim does, twice': async (drive, dir, wait) => {
     const s = saver(drive, dir)
+    await drive.fs.readFile(`${dir}/f`)
     for (let i = 0; i < 2; i++, wait())
       await s
         .rename('f', 'f~')

@@ -102,6 +102,44 @@ longTest('the filed document stays alone if the file that overwrote it has been 
   await inBothOrders(t, { '/scan': 'receipt' }, [file, overwrite], ['/receipt=receipt'])
 })
 
+const FOLLOWED: Record<string, [mover: Work, writer: Work, files: string[]]> = {
+  'a save by rename': [file, (drive) => saveByRename(drive, '/scan', 'paid'), ['/receipt=receipt\n', '/scan=paid']],
+  'a line for the moved file': [
+    (drive) => file(drive).then(() => drive.fs.appendFile('/receipt', 'line\n')),
+    async () => {},
+    ['/receipt=receipt\n', '/scan=payslip\nline\n'],
+  ],
+}
+
+for (const [what, [mover, writer, files]] of Object.entries(FOLLOWED)) {
+  longTest(`the filed document also survives an overwrite and ${what}`, async (t) => {
+    const overwrite: Work = async (drive) => {
+      await drive.fs.writeFile('/scan', 'payslip\n')
+      await drive.sync()
+      await writer(drive)
+    }
+    await inBothOrders(t, { '/scan': 'receipt\n' }, [mover, overwrite], files)
+  })
+}
+
+longTest('neither document is opened by a change of mode that was meant for the other', async (t) => {
+  for (const opened of ['/receipt', '/scan']) {
+    const group = await pair(t, { '/scan': 'receipt' })
+    await group.drives[0].chmod('/scan', 0o600)
+    const thenOpen =
+      (work: Work, path: string): Work =>
+      (drive) =>
+        work(drive).then(() => (path === opened ? drive.chmod(path, 0o644) : undefined))
+    await group.settled()
+    await group.write(
+      thenOpen(file, '/receipt'),
+      thenOpen(({ fs }) => fs.writeFile('/scan', 'payslip'), '/scan'),
+    )
+    await expectFiles(t, group, ['/receipt=receipt', '/scan=payslip'])
+    t.is((await group.drives[0].stat(opened === '/scan' ? '/receipt' : '/scan')).mode & 0o777, 0o600)
+  }
+})
+
 test('a save in place follows its file', async (t) => {
   const edit: Work = async ({ fs }) => fs.writeFile('/scan', `${await fs.readFile('/scan', 'utf8')}, paid`)
   await inBothOrders(t, { '/scan': 'receipt' }, [file, edit], ['/receipt=receipt, paid'])

@@ -161,6 +161,23 @@ test('a file gets its name back when the namesake that has displaced it is remov
     t.is(restingAfter(steps), 'd/f=1 d/n=2')
 })
 
+test('a namesake gets its name back although the other file was saved first', (t) => {
+  for (const text of [5, 6]) {
+    const steps = `1 create d/n, 1 write d/n 5, 2 create d/n, 2 write d/n ${text}, 2 create d/tmp, 2 write d/tmp 7, 2 mv d/tmp d/n`
+    t.is(restingAfter(parse(`${steps}, 2 mv d/n e/n`)), 'd/f=1 d/n=5 e/n=7')
+    t.is(restingAfter(parse(`${steps}, 2 rm d/n`)), 'd/f=1 d/n=5')
+  }
+})
+
+test('a file that got its name by a link, as objects of git do, outlives an equal one', (t) => {
+  const add = (d: number): Script => on(d, 'mkdir r, create r/tmp, write r/tmp 5, ln r/tmp r/o, rm r/tmp')
+  const after = (then: string): string => restingAfter([...add(1), ...add(2), ...parse(then)])
+  t.is(after('2 rm r/o'), 'd/f=1 r/o=5')
+  t.is(after('2 mv r/o e/o'), 'd/f=1 e/o=5 r/o=5')
+  t.is(after('2 ln r/o e/o, 2 rm r/o'), 'd/f=1 e/o=5 r/o=5')
+  t.is(after('2 mv r s'), 'd/f=1 r/o=5 s/o=5')
+})
+
 test('a moved file leaves the namesakes that it had displaced or absorbed, also if a third has the name', (t) => {
   const after = (text: number): string => {
     const writes = [2, text, 4].flatMap((one, i) => parse(`${i + 1} create d/n, ${i + 1} write d/n ${one}`))

@@ -58,6 +58,7 @@ export const MUTATIONS: Record<string, Mutation> = {
   'edit-follows-backup': omit('merge/saves', 'this.#setAside(inode, replacement, view, id, op.ctime)'),
   'backup-is-empty': change('merge/saves', 'this.#seenBy(inode, view)', '{ size: 0, extents: [] }'),
   'twin-stays-removed': change('merge/twins', 'isUnseen && !isRemoved(state, twin)', 'false'),
+  'left-file-stays-away': change('merge/left-files', '!state.isMerge4', 'true'),
   'append-ignores-copy': change('merge/versions', 'this.#copyOf(inode, op, by, isIt) ?? inode', 'inode'),
   'write-makes-no-copy': change('merge/writes', '!isSuperseded && !isOwn', 'false'),
   'lines-follow-raw-data': change('merge/writes', "rival?.type !== 'content' || !rival.basis?.isRaw", 'true'),
@@ -70,7 +71,7 @@ export const MUTATIONS: Record<string, Mutation> = {
   'removed-namesake-returns': omit('merge/namesakes', "this.#removeIfAbandoned(halves, 'left', id, time)"),
   'old-names-follow-new-folder': change('merge/sides', ".some(isOld) ? 'moved' : 'left'", " && 'moved'"),
   'displaced-file-stays-a-copy': change('merge/clashes', 'holder || wasRemoved(state, ino)', 'true'),
-  'removed-twin-returns': change('merge/clashes', 'state.namingsOf(ino).at(-1) !== id', 'false'),
+  'removed-twin-returns': change('merge/clashes', 'lastNamingOf(state, ino) !== id', 'false'),
   'joined-lines-go-along': omit('merge/clashes', 'steps.versions.dropShared(file!, other)'),
   'held-lines-are-appended': change(
     'merge/lines',

@@ -336,6 +336,18 @@ test('a deleted folder comes back without the files that were removed before its
   t.alike(await filesIn(drive, ''), ['/d/db'])
 })
 
+test('a write-ahead log does not come back beside a database that has changed since its removal', async (t) => {
+  for (const how of ['write', 'rename']) {
+    const { drive } = await openDrive(t, ['/d/db', '/d/db-wal', '/other'])
+    await drive.rm('/d/db-wal')
+    await (how === 'write' ? drive.fs.writeFile('/d/db', 'another') : drive.rename('/other', '/d/db'))
+    await drive.sync()
+    await removeTree(drive, '/d')
+    await drive.undelete('/d')
+    t.alike(await filesIn(drive, '/d'), ['/d/db'], how)
+  }
+})
+
 test('a deleted repository comes back without a rebase that had ended before a commit', async (t) => {
   const { drive, wait } = await openDrive(t, [...GIT, ...numbered('/p/.git/rebase-merge', 12)])
   await removeTree(drive, '/p/.git/rebase-merge')

@@ -5,7 +5,7 @@
 import type { Time } from '../../clock.js'
 import { plainName } from '../conflict-name.js'
 import { isCopyNumber } from './numbers.js'
-import { markOf, wasRemoved } from './placements.js'
+import { lastNamingOf, markOf, wasRemoved } from './placements.js'
 import type { Side, Sides } from './sides.js'
 import type { Entry, MergeInode, MergeState } from './state.js'
 import type { MergeSteps } from './steps.js'
@@ -73,7 +73,7 @@ function restoreDropped(state: MergeState, { sides, united, dirs }: Separation, 
     const [file, side] = [state.get(ino), sides.numbers.get(parent)!]
     const conflict = file?.nlink === 0 && !isCopyNumber(ino) ? state.conflictOf(ino) : undefined
     if (!file || !conflict || state.graveOf(file)?.parent !== united.ino) continue
-    if (state.namingsOf(ino).at(-1) !== id || sides.of(conflict.of) === side || state.at(dirs[side], name)) continue
+    if (lastNamingOf(state, ino) !== id || sides.of(conflict.of) === side || state.at(dirs[side], name)) continue
     state.name(file, dirs[side], name, markOf(placement), time)
     state.stamp(dirs[side], time)
     state.setConflict(ino, null)

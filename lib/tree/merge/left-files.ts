@@ -7,28 +7,41 @@ import type { Time } from '../../clock.js'
 import type { RenameOp, UnlinkOp } from '../../log/ops.js'
 import { splitSuffix } from '../companions.js'
 import { isCopyNumber } from './numbers.js'
-import { markOf, placementsBy, removedBy, type Placement } from './placements.js'
+import { markOf, placementsBy, placementsOf, removesName, type Placement } from './placements.js'
 import { authorOf, type MergeInode, type MergeState } from './state.js'
 import type { MergeSteps } from './steps.js'
 
 /** Call it after the op has succeeded. */
 export function restoreLeftFiles(state: MergeState, steps: MergeSteps, op: RenameOp | UnlinkOp, id: number): void {
-  if (!state.isMerge4 || op.basis?.keeps || (op.type === 'rename' ? op.exchange : state.linked(op.ino))) return
-  // After a removal, twins.ts decides on the files that were dropped.
-  const copies = op.type === 'rename' ? state.everyCopyOf(op.ino) : state.conflictsOf(op.ino)
+  if (!state.isMerge4 || op.basis?.keeps || (op.type === 'rename' && op.exchange)) return
+  if (op.type === 'rename') passOn(state, op)
+  // After the removal of the last name, twins.ts decides on the files that were dropped.
+  const copies = op.type === 'rename' || state.linked(op.ino) ? state.everyCopyOf(op.ino) : state.conflictsOf(op.ino)
   // A journal belongs beside its own version of the database, wherever that is.
   if (copies.length === 0 || splitSuffix(op.name).suffix !== '') return
-  const arrivals = copies.flatMap((file) => arrivalAt(state, file, op) ?? [])
+  const arrivals = copies.flatMap((file) => arrivalAt(state, file, op.parent, op.name) ?? [])
   // As in any clash, the later file gets the name.
   for (const arrival of arrivals.sort((a, b) => state.compare(b.id, a.id))) restore(state, steps, arrival, id, op.time)
 }
 
-/** The unseen op that has put `file` at the name which `op` frees, unless its device has removed the file since. */
-function arrivalAt(state: MergeState, { ino, isDir }: MergeInode, op: RenameOp | UnlinkOp): Placement | undefined {
+/** A save replaces the file, so its namesakes become those of the new version. */
+function passOn(state: MergeState, { ino, over, newParent, newName }: RenameOp): void {
+  const copies = over === 0 || state.linked(over) ? [] : state.everyCopyOf(over)
+  for (const file of copies.filter((one) => one.ino !== ino && arrivalAt(state, one, newParent, newName)))
+    state.setConflict(file.ino, { ...state.conflictOf(file.ino)!, of: ino })
+}
+
+/** The unseen op that has put `file` at this name, unless its device has removed it since. */
+function arrivalAt(state: MergeState, { ino, isDir }: MergeInode, parent: number, name: Buffer): Placement | undefined {
   const id = isDir || isCopyNumber(ino) ? undefined : state.unseenPlacements(ino).at(-1)
-  const arrival = id === undefined ? undefined : placementsBy(state.opOf(id), id).find((one) => one.ino === ino)
-  if (!arrival?.name.equals(op.name) || state.resolve(arrival.parent) !== state.resolve(op.parent)) return undefined
-  return state.unseenNameChanges(ino).some((change) => removedBy(state.opOf(change)) === ino) ? undefined : arrival
+  if (id === undefined) return undefined
+  const isHere = (one: Placement): boolean =>
+    one.ino === ino && one.name.equals(name) && state.resolve(one.parent) === state.resolve(parent)
+  // Links are not indexed. One that has followed an unseen placement is unseen too.
+  const arrival = placementsBy(state.opOf(id), id).find(isHere) ?? placementsOf(state, ino).slice(-1).find(isHere)
+  const isRemoved =
+    arrival && state.unseenNameChanges(ino).some((change) => removesName(state, state.opOf(change), arrival))
+  return isRemoved ? undefined : arrival
 }
 
 function restore(state: MergeState, { names, copies }: MergeSteps, arrival: Placement, id: number, time: Time): void {

@@ -1,5 +1,6 @@
 /** Where ops have put files and directories, as their devices saw it. */
 import type { Op } from '../../log/ops.js'
+import { isConflictName } from '../conflict-name.js'
 import type { MergeState } from './state.js'
 
 /** The op `id` has given `ino` a name. Both numbers are those in the op, and may be aliases. */
@@ -29,9 +30,33 @@ export function placementsOf(state: MergeState, ino: number): Placement[] {
   return state.namingsOf(ino).flatMap((id) => placementsBy(state.opOf(id), id).filter((one) => one.ino === ino))
 }
 
+/**
+ * Whether an op takes this name from `ino`, or a conflict name that a merge may have put in its place. Git gives an object
+ * its name with a link, and then removes the temporary one.
+ */
+export function removesName(
+  state: MergeState,
+  op: Op | undefined,
+  { ino, parent, name }: Omit<Placement, 'id' | 'isCreation'>,
+): boolean {
+  if (removedBy(op) !== ino) return false
+  if (op?.type !== 'unlink' || isConflictName(op.name)) return true
+  return op.name.equals(name) && state.resolve(op.parent) === state.resolve(parent)
+}
+
+/** The last op on the names of `ino`, except for the removal of another name than the one that a link has added. */
+export function lastNamingOf(state: MergeState, ino: number): number | undefined {
+  let last: number | undefined
+  for (const id of state.namingsOf(ino)) {
+    const [op, before] = [state.opOf(id), last === undefined ? undefined : state.opOf(last)]
+    if (op?.type !== 'unlink' || before?.type !== 'link' || removesName(state, op, before)) last = id
+  }
+  return last
+}
+
 /** Whether the last op on the names of `ino` has removed one, even if that had no effect. */
 export function wasRemoved(state: MergeState, ino: number): boolean {
-  const last = state.namingsOf(ino).at(-1)
+  const last = lastNamingOf(state, ino)
   return last !== undefined && removedBy(state.opOf(last)) === ino
 }
 

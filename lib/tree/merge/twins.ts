@@ -7,6 +7,7 @@ import { splitSuffix } from '../companions.js'
 import { plainName } from '../conflict-name.js'
 import type { MergeNames } from './names.js'
 import { isCopyNumber } from './numbers.js'
+import { removesName } from './placements.js'
 import type { MergeInode, MergeState, View } from './state.js'
 
 /** Call it after a removal has succeeded. */
@@ -37,9 +38,11 @@ function twinOf(state: MergeState, ino: number, view: View): MergeInode | undefi
   return undefined
 }
 
-function isRemoved(state: MergeState, { ino }: MergeInode): boolean {
+function isRemoved(state: MergeState, twin: MergeInode): boolean {
+  const [{ ino }, grave] = [twin, state.isMerge4 ? state.graveOf(twin) : undefined]
   return state.unseenNameChanges(ino).some((id) => {
     const op = state.opOf(id)
+    if (grave) return removesName(state, op, { ino, parent: grave.parent, name: plainName(grave.name) })
     return op?.type === 'unlink' || (op?.type === 'rename' && !op.exchange && op.over === ino)
   })
 }
