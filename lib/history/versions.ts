@@ -176,7 +176,7 @@ class Versions {
   /** Leaves the last `limit`. */
   #cut(): void {
     const found = (e: Event): number => this.#found.get(e)!
-    this.#events = this.#events.sort((a, b) => b.timeMs - a.timeMs || inMoment(b, a) || found(b) - found(a)).slice(0, this.#limit)
+    this.#events = this.#events.sort((a, b) => b.timeMs - a.timeMs || b.op - a.op || found(b) - found(a)).slice(0, this.#limit)
   }
 
   #tell(event: Event): void {
@@ -439,9 +439,6 @@ class Versions {
     }
   }
 }
-
-/** Those of one device in one moment, in their order. */
-function inMoment(a: Event, b: Event): number { return Math.floor(a.op / INO_HIGH) === Math.floor(b.op / INO_HIGH) ? a.op - b.op : 0 }
 
 /** Whether a name stands, after a step, for what came there, and was not made there later. */
 function hasCome(s: NameStep): boolean { return s.was === 0 || (s.isGone && s.how === 'rename') }
