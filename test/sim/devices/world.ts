@@ -104,6 +104,7 @@ export class World {
   /** Content that only a device had that was put back to a backup, or is gone. */
   /** Writes to files that had no name on their device. Another device may have renamed such a file meanwhile. */
   readonly #unnamed: Pick<Written, 'h' | 'device'>[] = []
+  #lastCopy = ''
   readonly #excused = new Set<string>()
   readonly #resynced = new Set<SimDevice>()
   readonly #appended = new Set<string>()
@@ -320,7 +321,11 @@ export class World {
   #excuseCopiedGaps(d: SimDevice, op: Extract<Op, { type: 'content' }>): void {
     const hashes = op.chunks.map(({ h }) => h.toString('hex'))
     if (op.appends) for (const h of hashes) this.#appended.add(h)
-    if (op.base !== 0 || !this.#resynced.has(d)) return
+    if (!this.#resynced.has(d)) return
+    // The copy of a file with many extents takes several ops, all in one moment.
+    const copy = `${d.name} ${op.ino} ${this.net.nowMs}`
+    if (op.base === 0) this.#lastCopy = copy
+    if (this.#lastCopy !== copy) return
     const deleted = hashes.filter((h) => !this.#appended.has(h) && this.#dismissed.some((x) => x.h === h && x.device !== d))
     if (deleted.length === 0 || deleted.length === hashes.length) return
     const there = this.#onDisks([...this.devices, ...this.keepers])
