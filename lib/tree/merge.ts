@@ -23,7 +23,7 @@ import { MergeChoices } from './merge/choices.js'
 import { MergeCopies } from './merge/copies.js'
 import { inheritPermissions, restrictReplaced } from './merge/inherited-permissions.js'
 import { MergeJoinedLogs } from './merge/joined-logs.js'
-import { restoreLeftFiles } from './merge/left-files.js'
+import { passOnNamesakes, restoreLeftFiles } from './merge/left-files.js'
 import { isJoined, withoutHeld } from './merge/lines.js'
 import { linkedCopies, listCopies, listIfMarked } from './merge/listing.js'
 import { MergeLogs } from './merge/logs.js'
@@ -94,6 +94,7 @@ export class Merge {
     if (op.type === 'rename') restoreLeftFiles(this.#state, this.#steps, op, id)
     listCopies(this.#state, op, id, linked)
     for (const move of this.#moves.toRepeat(op, view, overridden)) this.#repeat(move, id, view, time)
+    if (op.type === 'rename') passOnNamesakes(this.#state, op)
     if (op.type === 'unlink') restoreTwin(this.#state, this.#names, op, id, view)
     if (op.type === 'unlink') restoreLeftFiles(this.#state, this.#steps, op, id)
     return ''
@@ -214,6 +215,7 @@ export class Merge {
       // A write that it did not see wins.
       if (inode.nlink === 1 && (beside === null || !this.#mayRemove(inode, op.ino, op, view))) return LOST
     }
+    if (this.#removals.missesMove(op, inode, view)) return LOST
     // A merge may have given the file the very name that its device moved it to. That is no move against the removal.
     const isDisplaced = op.basis && !op.basis.keeps && this.#state.conflictOf(inode.ino)?.op === Math.abs(there.op)
     if (!isDisplaced && !view.sees(Math.abs(there.op)) && !this.#removals.follows(op, inode, there.op, view)) return LOST

@@ -116,7 +116,12 @@ function unseenSuccessors(state: MergeState, file: MergeInode): Successor[] {
 function copiesOf(state: MergeState, file: MergeInode): MergeInode[] {
   const replacement = state.unseenReplacement(file.ino)
   const backup = replacement && state.linked(spareOf(replacement.id))
-  return [...state.everyCopyOf(file.ino).filter(({ ino }) => isCopyNumber(ino)), ...(backup ? [backup] : [])]
+  const copiesFrom = ({ ino }: MergeInode): MergeInode[] =>
+    state.everyCopyOf(ino).filter((one) => isCopyNumber(one.ino))
+  const copies = new Set(copiesFrom(file))
+  // Concurrent writes to a conflict copy make copies of the copy.
+  if (state.isMerge4) for (const copy of copies) for (const further of copiesFrom(copy)) copies.add(further)
+  return [...copies, ...(backup ? [backup] : [])]
 }
 
 function follow(state: MergeState, { file, isSave }: Successor, change: Change): void {

@@ -14,7 +14,6 @@ import type { MergeSteps } from './steps.js'
 /** Call it after the op has succeeded. */
 export function restoreLeftFiles(state: MergeState, steps: MergeSteps, op: RenameOp | UnlinkOp, id: number): void {
   if (!state.isMerge4 || op.basis?.keeps || (op.type === 'rename' && op.exchange)) return
-  if (op.type === 'rename') passOn(state, op)
   // After the removal of the last name, twins.ts decides on the files that were dropped.
   const copies = op.type === 'rename' || state.linked(op.ino) ? state.everyCopyOf(op.ino) : state.conflictsOf(op.ino)
   // A journal belongs beside its own version of the database, wherever that is.
@@ -24,8 +23,9 @@ export function restoreLeftFiles(state: MergeState, steps: MergeSteps, op: Renam
   for (const arrival of arrivals.sort((a, b) => state.compare(b.id, a.id))) restore(state, steps, arrival, id, op.time)
 }
 
-/** A save replaces the file, so its namesakes become those of the new version. */
-function passOn(state: MergeState, { ino, over, newParent, newName }: RenameOp): void {
+/** A save replaces the file, so its namesakes become those of the new version. Call it after moves.ts has brought files back. */
+export function passOnNamesakes(state: MergeState, { ino, over, newParent, newName, basis, exchange }: RenameOp): void {
+  if (!state.isMerge4 || basis?.keeps || exchange) return
   const copies = over === 0 || state.linked(over) ? [] : state.everyCopyOf(over)
   for (const file of copies.filter((one) => one.ino !== ino && arrivalAt(state, one, newParent, newName)))
     state.setConflict(file.ino, { ...state.conflictOf(file.ino)!, of: ino })

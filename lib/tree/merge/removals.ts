@@ -5,6 +5,7 @@
 import type { RenameOp, UnlinkOp } from '../../log/ops.js'
 import { splitSuffix } from '../companions.js'
 import { isCopyNumber } from './numbers.js'
+import { placementsOf, removesName } from './placements.js'
 import type { MergeInode, MergeState, View } from './state.js'
 
 export class MergeRemovals {
@@ -38,6 +39,19 @@ export class MergeRemovals {
     // A write restores a removed file under its last name. That is no move, and does not protect the file.
     if (cause?.type === 'content') return true
     return cause?.type === 'rename' && movesUnseenJournal(cause, inode, state.viewOf(id)!)
+  }
+
+  /**
+   * Under `merge-4`: whether a concurrent move has taken the file to another name than the one that a removal knew. A
+   * merge may have displaced the file from there since, so its present name does not tell.
+   */
+  missesMove(op: UnlinkOp, inode: MergeInode, view: View): boolean {
+    const state = this.#state
+    if (!state.isMerge4 || op.basis?.keeps || inode.nlink > 1 || !state.conflictOf(inode.ino)) return false
+    if (state.unseenNameChanges(inode.ino).length === 0) return false
+    const last = placementsOf(state, inode.ino).at(-1)
+    if (!last || state.opOf(last.id)?.type !== 'rename' || this.follows(op, inode, last.id, view)) return false
+    return !view.sees(last.id) && !removesName(state, op, last)
   }
 
   /** Whether a rename has no effect, because it would restore a journal that another device wrote and finished. */

@@ -27,6 +27,8 @@ export class MovedTexts {
   #moves: Move[] = []
   /** The texts that a write or a save has replaced, wherever their file may be. */
   readonly #replaced = new Set<number>()
+  /** The names that devices have removed, each in the entry `seq` of its log. */
+  readonly #removals: Move[] = []
   readonly #sessions = new Map<number, Session>()
 
   /** The texts that must be in a named file because they were moved. */
@@ -37,11 +39,16 @@ export class MovedTexts {
   moved(d: Device, seq: number, { lines }: Named, path: string): void {
     // A move into a trash is a deletion.
     if (/\/\.trash.*\//i.test(path)) return
-    for (const text of lines.filter(Boolean)) this.#moves.push({ text, path, log: d.id, seq })
+    const isCancelled = (text: number): boolean =>
+      this.#removals.some(
+        (one) => one.text === text && one.path === path && one.log !== d.id && d.head(one.log) < one.seq,
+      )
+    for (const text of lines) if (text && !isCancelled(text)) this.#moves.push({ text, path, log: d.id, seq })
   }
 
-  /** A removal cancels the moves that its device knew of, and those to the very path that it removes. */
-  removed(d: Device, text: number, names: Named[]): void {
+  /** A removal cancels the moves that its device knew of, and concurrent ones to the very path that it removes. */
+  removed(d: Device, entry: number, text: number, names: Named[]): void {
+    this.#removals.push(...names.map(({ path }) => ({ text, path, log: d.id, seq: entry })))
     const isCancelled = ({ path, log, seq }: Move): boolean =>
       log === d.id || d.head(log) >= seq || names.some((name) => name.path === path)
     this.#moves = this.#moves.filter((move) => move.text !== text || !isCancelled(move))

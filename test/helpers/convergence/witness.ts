@@ -56,8 +56,8 @@ export class Witness {
 
     if (CREATES.has(action)) this.#exposure.created(d, seq, namesWith(after, d.globalId(find(d, file).inode!.ino))[0])
     if (action === 'rm' && was.length > 1) this.#moved.unlinked(`/${file}`)
-    if (action === 'rm') this.#unnamed(d, was, false)
-    if (action === 'mv') this.#unnamed(d, namesWith(before, otherId), true)
+    if (action === 'rm') this.#unnamed(d, seq, was, false)
+    if (action === 'mv') this.#unnamed(d, seq, namesWith(before, otherId), true)
     for (const text of OVERWRITES[action]?.(lines) ?? []) {
       this.#owed.delete(text)
       this.#moved.overwritten(text)
@@ -112,14 +112,14 @@ export class Witness {
   }
 
   /** A call has taken one of these names. If devices replace different hard links, the file can lose all of them. */
-  #unnamed(d: Device, names: Named[], isReplaced: boolean): void {
+  #unnamed(d: Device, seq: number, names: Named[], isReplaced: boolean): void {
     for (const text of names[0]?.lines ?? []) {
       const taken = [...(this.#takenLinks.get(text) ?? []), { device: d.id, isReplaced }]
       this.#takenLinks.set(text, taken)
       const isGone = taken.some(({ device }) => device !== d.id) && taken.some((link) => link.isReplaced)
       if (names.length > 1 && !isGone) continue
       this.#owed.delete(text)
-      this.#moved.removed(d, text, names)
+      this.#moved.removed(d, seq, text, names)
     }
   }
 }
