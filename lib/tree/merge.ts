@@ -269,7 +269,7 @@ export class Merge {
       if (beside) this.copies.removeCopy(beside, id, op.time)
       const mayGo = () => other.isDir
         ? this.#state.isEmptyDir(other.ino)
-        : other.nlink > 1 || this.#mayRemove(other, op.over, op, view)
+        : other.nlink > 1 || (this.#mayRemove(other, op.over, op, view) && !this.#removals.hasLostLinkToWrite(other))
       if (meant && beside === undefined && mayGo()) {
         this.#state.unname(to, name, other, id, op.time)
       } else {

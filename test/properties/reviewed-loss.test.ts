@@ -32,6 +32,8 @@ test('a file with hard links is neither lost nor hidden when its other names go'
   const scripts = [
     `${linked}, 2 mv d/f e/f, 2 deposit, 1 mv d/f e/f, 1 create d/f, 2 rm d/link, 1 collect, 1 review`,
     `${linked}, 1 mv d/f e/f, 1 write e/f 2, 1 rm e/f, 2 mkdir .trash, 2 mv d .trash/d`,
+    `${linked}, 2 write d/f 2, 1 rm d/link, 2 mv d/f e/f, 2 create d/f, 2 mv d/f e/f`,
+    '1 ln d/f d/link, 1 sync, 3 write d/f 10, 3 mv d/f .Trash-0/files/f, 3 create d/tmp, 3 mv d/tmp d/f, 1 mv d .Trash-0/files/d, 1 rm .Trash-0/files/d/link, 3 mv d/f .Trash-0/files/f',
     '1 create d/o, 1 write d/o 2, 1 rm d/f, 1 ln d/o d/f, 2 mv d e/d, 2 mkdir d, 2 create d/f',
   ]
   checkAll(t, scripts.map(parse))

@@ -54,6 +54,16 @@ export class MergeRemovals {
     return !view.sees(last.id) && !removesName(state, op, last)
   }
 
+  /** Under `merge-4`: whether a concurrent op has removed another hard link of `inode` without knowing its content. */
+  hasLostLinkToWrite(inode: MergeInode): boolean {
+    const state = this.#state
+    const missesWrite = (id: number): boolean => {
+      const op = state.opOf(id)
+      return op?.type === 'unlink' && op.basis?.isLinked === true && !state.viewOf(id)!.sees(inode.version)
+    }
+    return state.isMerge4 && state.unseenNameChanges(inode.ino).some(missesWrite)
+  }
+
   /** Whether a rename has no effect, because it would restore a journal that another device wrote and finished. */
   staysRemoved(op: RenameOp, inode: MergeInode, view: View): boolean {
     return op.basis?.isRevised === true && inode.nlink === 0 && movesUnseenJournal(op, inode, view)
