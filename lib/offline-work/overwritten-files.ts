@@ -59,7 +59,7 @@ function hasMovedOn({ ops }: Scene, { ino }: Inode, write: Overwrite, move: Move
   const isEdit = (id: number): boolean =>
     !ops.isNaming(ino, id) &&
     !ops.isAppend(id) &&
-    !ops.overwritesOf(ino).some((one) => one.id === id || ops.hasSeen(id, one.id))
+    (!ops.areConcurrent(id, move.id) || !ops.overwritesOf(ino).some((one) => one.id === id || ops.hasSeen(id, one.id)))
   return isRemoved || isReplaced || ops.writesTo(ino).some((id) => isOther(id) && isEdit(id))
 }
 

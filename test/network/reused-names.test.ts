@@ -85,6 +85,19 @@ test('a file that is overwritten without being read does not replace the filed d
   }
 })
 
+longTest('a document that the filing device has overwritten stays where it was filed', async (t) => {
+  const before: Work = (drive) => drive.fs.writeFile('/scan', 'better').then(() => file(drive))
+  const after: Work = (drive) => file(drive).then(() => drive.fs.writeFile('/receipt', 'better'))
+  for (const [filing, copy] of [
+    [before, '/scan'],
+    [after, '/receipt'],
+  ] as const) {
+    const group = await pair(t, { '/scan': 'receipt' })
+    await group.write(({ fs }) => fs.writeFile('/scan', 'payslip'), filing)
+    await expectFiles(t, group, [`${copy} (conflict, desk)=payslip`, '/receipt=better'].sort())
+  }
+})
+
 longTest('both documents stay if each device files its own', async (t) => {
   const overwrite: Work = async ({ fs }) => {
     await fs.writeFile('/scan', 'payslip')
