@@ -58,7 +58,7 @@ export const MUTATIONS: Record<string, Mutation> = {
   'edit-follows-backup': omit('merge/saves', 'this.#setAside(inode, replacement, view, id, op.ctime)'),
   'backup-is-empty': change('merge/saves', 'this.#seenBy(inode, view)', '{ size: 0, extents: [] }'),
   'twin-stays-removed': change('merge/twins', 'isUnseen && !isRemoved(state, twin)', 'false'),
-  'left-file-stays-away': change('merge/left-files', '!state.isMerge4', 'true'),
+  'left-file-stays-away': change('merge/left-files', '!state.isMerge4 || op.basis', 'true || op.basis'),
   'append-ignores-copy': change('merge/versions', 'this.#copyOf(inode, op, by, isIt) ?? inode', 'inode'),
   'write-makes-no-copy': change('merge/writes', '!isSuperseded && !isOwn', 'false'),
   'lines-follow-raw-data': change('merge/writes', "rival?.type !== 'content' || !rival.basis?.isRaw", 'true'),
@@ -88,7 +88,7 @@ export const MUTATIONS: Record<string, Mutation> = {
   'late-log-ends-the-chain': change('merge/logs', '(at === log || !this.#state.isMerge4)', 'true'),
   'move-takes-other-link': change('merge', 'op.rules?.movesLink && view.sees(Math.abs(place.op))', 'false'),
   'displaced-move-is-lost': change('merge/moves', 'state.conflictOf(inode.ino)?.op === by', 'false'),
-  'any-successor-is-a-save': change('../offline-work/moved-saves', '.every(({ isSave }) => isSave)', '.length > 0'),
+  'any-successor-is-a-save': change('../offline-work/moved-saves', '=> isSave && scene', '=> scene'),
   'review-replaces-last-link': omit('basis-notes', 'if (isTidying(op)) basis.isLinked = true'),
   'copy-is-hidden': change('merge/written-name', 'a.isHidden - b.isHidden', '0'),
 }

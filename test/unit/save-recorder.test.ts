@@ -88,6 +88,6 @@ test('facts keep their encoding', (t) => {
 })
 
 test('an unknown flag, an unknown reason, a save without a succession and invalid pairs are refused', async (t) => {
-  for (const bytes of [[128], [4, REASONS.length], [2], [32, 0], [32, 65], [32, 1, 3, 1, 2, 3, 4]])
+  for (const bytes of [[128, 1], [4, REASONS.length], [2], [32, 0], [32, 65], [32, 1, 3, 1, 2, 3, 4]])
     await t.exception(() => decoded(Buffer.from(bytes)), /malformed/)
 })
