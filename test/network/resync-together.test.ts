@@ -56,6 +56,7 @@ test('a device that resyncs after the author brings back no outdated versions', 
   await home.drive.rm('/new')
   await until('desk has the changes', async () => !(await filesOf(desk)).new)
   await household.comeBack(lap, { resyncs: true })
+  await until('lap has caught up', async () => (await filesOf(lap)).edited === 'three')
   t.alike(await filesOf(lap), { edited: 'three', saved: 'two' })
 })
 
