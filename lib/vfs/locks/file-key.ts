@@ -8,7 +8,7 @@ export interface FileKey {
   inode: string
 }
 
-/** The length of the global id of an inode. Other devices refuse a key whose `inode` has any other. */
+/** The length of an inode's global id. Other devices refuse a lock key whose `inode` has a different length. */
 export const GLOBAL_ID_BYTES = 24
 
 /** Takes the place of an inode's id in the key of a name that need not have a file. */
