@@ -239,7 +239,10 @@ export class KernelView {
       const now = found()
       if (typeof now !== 'string' && now.ino === moved) return
     }
-    notifier.invalEntry(dir, name, moved === 0 ? undefined : isFree)
+    // A program may enter a new directory before the kernel gets this. Dropping its name would then break getcwd(3).
+    const shown = this.#names.lookup(this.#names.directoryOf(dir), name)
+    const isDirectory = typeof shown !== 'string' && shown.isDir
+    notifier.invalEntry(dir, name, moved !== 0 || isDirectory ? isFree : undefined)
     if (moved === 0 || inodeOf(moved)?.parent === inodeOf(dir)?.ino) return
     this.moved.note(moved, () => {
       notifier.invalEntry(dir, name, isFree() ? undefined : isFree)

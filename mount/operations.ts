@@ -127,8 +127,8 @@ export interface Notifier {
   /** Attributes, and data in [offset, offset+length); length 0 = to the end; offset < 0 = attributes alone. */
   invalInode(ino: number, offset: number, length: number): void
   /**
-   * The name no longer means what the kernel thinks (also drops a negative entry). With `isFree` it meant a directory, which has
-   * another name now: what the kernel has below can stay. It says later whether nothing has the name.
+   * The name no longer means what the kernel thinks (also drops a negative entry). With `isFree` it means a directory, or meant one
+   * that has another name now: what the kernel has below can stay. It says later whether nothing has the name.
    */
   invalEntry(parent: number, name: Buffer, isFree?: () => boolean): void
   /** For the driver: the kernel is moving its cached entry to another name. An invalidation that is under way must follow it. */
