@@ -1,6 +1,7 @@
 /** Two devices have synced with each other while a third has set them aside. */
 import test, { type Assert } from 'brittle'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { Household } from '../helpers/household.js'
 import { writeFiles } from '../helpers/snapshots.js'
 import type { Device } from '../helpers/storing.js'
@@ -14,6 +15,12 @@ async function filesOf({ drive }: Device) {
   for await (const { name } of drive.opendir('/'))
     files[name.toString()] = String(await drive.fs.readFile(`/${name.toString()}`))
   return files
+}
+
+/** Until its contents arrive, a file shows its former version, and a write to that would be a real conflict. */
+function reapplied(home: Device): Promise<boolean> {
+  const expected = { edited: 'two', saved: 'two', new: 'two' }
+  return until('home has the changes', async () => isDeepStrictEqual(await filesOf(home), expected))
 }
 
 async function setAsideTogether(t: Assert) {
@@ -38,7 +45,7 @@ test('changes do not conflict with themselves if their author resyncs last', asy
   await household.leave(desk)
   await household.comeBack(home)
   await household.comeBack(lap, { resyncs: true })
-  await until('home has the changes', async () => (await filesOf(home)).new)
+  await reapplied(home)
   t.alike(await filesOf(lap), { edited: 'two', saved: 'two', new: 'two' })
   await household.comeBack(desk, { resyncs: true })
   t.alike(await filesOf(desk), { edited: 'three', saved: 'two', new: 'three' })
@@ -51,7 +58,7 @@ test('a device that resyncs after the author brings back no outdated versions', 
   // Without a history, the outdated versions are known only until they are final.
   await home.drive.setConfig('retention', '1d')
   await household.comeBack(desk, { resyncs: true })
-  await until('home has the changes', async () => (await filesOf(home)).new)
+  await reapplied(home)
   await writeFiles(home.drive, { '/edited': 'three' })
   await home.drive.rm('/new')
   await until('desk has the changes', async () => !(await filesOf(desk)).new)
