@@ -1,6 +1,6 @@
 /** Reads the removals of single names at or below a path, newest first. */
 import { isDeepStrictEqual } from 'node:util'
-import { logOf } from '../replica/concurrency.js'
+import { hasSeen, logOf, type Order } from '../replica/concurrency.js'
 import { JOURNALS, splitSuffix, type Suffix } from '../tree/companions.js'
 import { ROOT_INO, type Inode } from '../tree/inode.js'
 import type { NameStep } from '../tree/steps.js'
@@ -47,10 +47,12 @@ const REMEMBERED_NAMES = 65_536
 const JOURNAL_GAP_MS = 60_000
 const UPLOADS = Buffer.from('.dfs-uploads')
 
+type RemovalsHost = FeedHost & { tree: Tree; order: Order | undefined }
+
 export class Removals {
   /** The time of the latest deletion read so far whose file the history has evicted. */
   evictedMs = -Infinity
-  readonly #host: FeedHost & { tree: Tree }
+  readonly #host: RemovalsHost
   readonly #folders: Folders
   /** By key, which is unique to a name and its folder. */
   readonly #deleted = new RecentMap<string, Inode | 'evicted'>(REMEMBERED_NAMES)
@@ -61,7 +63,7 @@ export class Removals {
   readonly #areTemporary = new WeakMap<Folder, boolean>()
   readonly #uploads: number
 
-  constructor(host: FeedHost & { tree: Tree }, folders: Folders) {
+  constructor(host: RemovalsHost, folders: Folders) {
     this.#host = host
     this.#folders = folders
     this.#uploads = host.tree.lookup(host.tree.get(ROOT_INO)!, UPLOADS)
@@ -128,13 +130,21 @@ export class Removals {
   }
 
   /** Beside a database that was written or replaced after its removal, a journal would be applied to the wrong version. */
-  #isOutdatedJournal({ ino: dir, op, tMs }: NameStep, name: Buffer): boolean {
+  #isOutdatedJournal(step: NameStep, name: Buffer): boolean {
     const { stem, suffix } = splitSuffix(name)
-    const key = suffix === '-wal' ? this.#host.tree.keyOf(dir, stem)?.toString('latin1') : undefined
+    const key = suffix === '-wal' ? this.#host.tree.keyOf(step.ino, stem)?.toString('latin1') : undefined
     const database = key === undefined ? undefined : this.#deleted.get(key)
     if (database === undefined || database === 'evicted') return false
-    const isSameLog = logOf(database.version) === logOf(op)
-    return this.#replaced.has(key!) || (isSameLog ? database.version > op : mtimeMsOf(database) > tMs)
+    return this.#replaced.has(key!) || this.#isWrittenAfter(database, step)
+  }
+
+  /** It goes by the order of the ops, because clocks and modification times can be wrong. */
+  #isWrittenAfter({ ino, version }: Inode, { op, n = Infinity }: NameStep): boolean {
+    const { order, history } = this.#host
+    const write = version || ino
+    if (logOf(write) === logOf(op)) return write > op
+    if (order && !order.timeline.isFinal(write)) return !hasSeen(order, op, write)
+    return history.before(ino, history.end, 1).some(([row]) => row > n)
   }
 
   #isOtherDocument(folder: Folder, now: Inode | undefined, deleted: Inode): boolean {

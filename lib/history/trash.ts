@@ -8,6 +8,7 @@ import { slicer, type Clock } from '../clock.js'
 import { fail, isDfsError } from '../errors.js'
 import { Past } from '../tree/past.js'
 import type { Files } from '../file/files.js'
+import { orderOf } from '../replica/concurrency.js'
 import type { Replica } from '../replica/replica.js'
 import type { Database } from '../store/index/database.js'
 import { withSuffix, type Suffix } from '../tree/companions.js'
@@ -344,8 +345,9 @@ export class Trash implements TrashApi {
   }
 
   #removals(folders: Folders): Removals {
-    const { tree, history, engine, journal } = this.#host.replica
-    return new Removals({ db: this.#host.db, tree, history, engine, journal }, folders)
+    const { db, replica } = this.#host
+    const { tree, history, engine, journal } = replica
+    return new Removals({ db, tree, history, engine, journal, order: orderOf(replica) }, folders)
   }
 
   async #source(plan: Pick<UntrashPlan, 'list'>, deletedMs: number): Promise<Source> {

@@ -3,6 +3,7 @@ import test from 'brittle'
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { joinDrive, TestDevice } from '../helpers/devices.js'
+import { Group } from '../helpers/group.js'
 import { httpNode } from '../helpers/http.js'
 import { LinkedDrive } from '../helpers/linked-drive.js'
 import { errnoOf } from '../helpers/refused.js'
@@ -103,4 +104,26 @@ test('REST lists the trash and undoes a deletion', async (t) => {
   t.ok(log.json<{ events: { what: string }[] }>().events.some((event) => event.what === 'deleted'))
   t.is((await node.ask('POST', '/api/undelete', { body: { path: '/file' } })).json<{ files: number }>().files, 1)
   t.is((await node.ask('POST', '/api/undelete', { body: { path: '/never' } })).status, 404)
+})
+
+test('a write-ahead log comes back unless its database was written later, whatever the times say', async (t) => {
+  const group = await Group.of(t, ['anna', 'bert'])
+  const [a, b] = group.drives
+  const write = async (path: string, year: number): Promise<void> => {
+    await a.fs.writeFile(path, String(year))
+    await a.fs.utimes(path, new Date(year, 0), new Date(year, 0))
+    await group.settled()
+  }
+  for (const dir of ['/needed', '/outdated']) {
+    await a.mkdir(dir)
+    await a.fs.writeFile(`${dir}/db-wal`, 'log')
+    await write(`${dir}/db`, 2099)
+    await b.rm(`${dir}/db-wal`)
+    await group.settled()
+    if (dir === '/outdated') await write(`${dir}/db`, 2001)
+    await b.rm(dir, { recursive: true })
+    await group.settled()
+    await b.undelete(dir)
+    t.alike((await b.fs.readdir(dir)).sort(), dir === '/needed' ? ['db', 'db-wal'] : ['db'])
+  }
 })

@@ -127,7 +127,7 @@ test('a short listing of the trash starts with the latest deletion', async (t) =
   const removeMany: Action = (d) => ['a', 'b', 'c', 'd'].map((name) => [d.make(name), d.unlink(name)])
   await apart(t, removeMany, remove('plan'), async (d) => {
     const folders = new Folders(d.t.tree, Buffer.from('/'))
-    const host = { db: d.t.db, tree: d.t.tree, history: d.history, engine: d.engine, journal: d }
+    const host = { db: d.t.db, tree: d.t.tree, history: d.history, engine: d.engine, journal: d, order: undefined }
     const list = new TrashList(folders, { all: false, limit: 2, untilMs: Infinity })
     for await (const removal of new Removals(host, folders).read(() => {})) if (!list.add(removal)) break
     t.alike(
