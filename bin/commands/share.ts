@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
 import { once } from 'node:events'
-import { get } from 'node:http'
+import { get, type IncomingMessage } from 'node:http'
 import { ownSocketPath } from '../../lib/client/http-request.js'
-import { fail, isDfsError } from '../../lib/errors.js'
+import { codeOf, fail, isDfsError } from '../../lib/errors.js'
 import type { AccessFile } from '../../lib/gateway/access-file.js'
 import { checkShareable, DEFAULT_UPLOAD_BYTES, idOf, Shares, type Share } from '../../lib/gateway/shares.js'
 import { passphraseText } from '../../lib/keys/passphrase-forms.js'
@@ -30,6 +30,8 @@ type Options = GlobalOptions & {
   end?: string
   json?: boolean
 }
+
+const SERVER_TIMEOUT_MS = 60_000
 
 export function define(command: Command): void {
   command
@@ -89,11 +91,10 @@ Examples:
           ...(password !== undefined && { password }),
         })
         // The server starts last, so that a command that fails does not leave it running.
-        const { local, outer, isShared } = await httpBase(context, access).catch((error: unknown) => {
+        const { local, outer, isShared } = await serveLinks(context, access).catch((error: unknown) => {
           shares.end(idOf(share))
           throw error
         })
-        await bindLinks(context.config.store)
         const url = addressOf(share, outer ?? local)
         if (options.json) return writeJson({ id: idOf(share), url, expiresMs, upload: share.upload })
         if (process.stdout.isTTY && outer) process.stdout.write(`${(await import('uqr')).renderUnicodeCompact(url)}\n`)
@@ -104,10 +105,21 @@ Examples:
 }
 
 /** Listing the links makes the server note their items, which a script may move as soon as this command has ended. */
-async function bindLinks(store: string): Promise<void> {
-  const address = socketAddress(ownSocketPath(store, 'http'))
-  const request = get({ socketPath: address.path, path: '/shares', agent: false }, (answer) => answer.resume())
-  await once(request, 'close').finally(() => address.release())
+async function serveLinks(context: Context, access: AccessFile): ReturnType<typeof httpBase> {
+  const base = await httpBase(context, access)
+  const address = socketAddress(ownSocketPath(context.config.store, 'http'))
+  const signal = AbortSignal.timeout(SERVER_TIMEOUT_MS)
+  const request = get({ socketPath: address.path, path: '/shares', agent: false, signal })
+  try {
+    const [answer] = (await once(request, 'response')) as [IncomingMessage]
+    answer.resume()
+    if (answer.statusCode !== 200) throw new Error(`status ${answer.statusCode}`)
+    return base
+  } catch (error) {
+    throw fail('EIO', `no link was created, because the HTTP server has not answered (${codeOf(error)}); try again`)
+  } finally {
+    address.release()
+  }
 }
 
 async function list(context: Context, access: AccessFile, { json }: Options): Promise<void> {
