@@ -30,7 +30,7 @@ const EXCLUDE = 'info/exclude'
 const STAGED = `${EXCLUDE}.dfs.lock`
 const PATTERN = '* (conflict, *)*'
 /** The folders that dfs keeps beside a whole folder or a nested checkout while they are in conflict. */
-const FOLDER_PATTERNS = '* (mixed)/\n.dfs-copy-*/'
+const FOLDER_PATTERNS = '* (mixed)/\n* (mixed [0-9]*)/\n.dfs-copy-*/'
 const COMMENT = '# Conflict copies of dfs. List them with `dfs conflicts`.'
 /** A new entry with one of these names can make a repository around existing copies, or take the pattern away. */
 const DECISIVE_NAMES = ['.git', 'exclude'].map((name) => Buffer.from(name))
