@@ -25,16 +25,22 @@ export function copyToFormerPath(scene: Scene, ino: number): void {
   const left = foldersAbove(tree, file)
   const place = pathOf(scene, file, write, left, new Set())
   const other = place && usurperAt(scene, place, file, write)
-  if (!place || !other) return
+  if (!place || !other || !places.isOrdinary(file, places.of(file))) return
   if (isKnownDocument(scene, other, ino, write)) scene.notice({ kind: 'path-taken', ino, other: other.ino, op: write })
   else edits.copy(file, edits.conflictNameAt(place, file), left)
 }
 
-/** A copy would not be one of the hard links, so the user is only told that their folder has been replaced. */
+/** A copy would not be one of the hard links, so the user is only told that one of their paths has another file. */
 function noticeTakenLinks(scene: Scene, file: Inode, write: number): void {
-  const { tree } = scene
-  for (const { parent, key, name } of tree.rows.namesOf(file)) {
-    const place = presentPlace(scene, { dir: parent, name: tree.openName(key, name).toString('latin1') }, write)
+  const { tree, ops, places } = scene
+  const names = tree.rows
+    .namesOf(file)
+    .map(({ parent, key, name }) => ({ dir: parent, name: tree.openName(key, name).toString('latin1') }))
+  if (!names.some((name) => places.isOrdinary(file, name))) return
+  const moves = ops.changesOf(file.ino).filter(isMove)
+  const former = moves.flatMap(({ id, lost }) => (ops.areConcurrent(id, write) ? lost : []))
+  for (const name of [...names, ...former]) {
+    const place = presentPlace(scene, name, write)
     const other = place && usurperAt(scene, place, file, write)
     if (other) scene.notice({ kind: 'path-taken', ino: file.ino, other: other.ino, op: write })
   }
@@ -46,26 +52,33 @@ function usurperAt({ tree, ops, places }: Scene, place: Name, file: Inode, write
   if (!there?.inode.isFile || there.inode === file || ops.isTidying(write)) return undefined
   const isKnown = ops.hasSeen(there.op, write) || ops.isFilledAfter(place, write)
   if (isKnown || hasSameContent(tree, file, there.inode)) return undefined
-  return places.isOrdinary(file, places.of(file)) && places.isOrdinary(there.inode, place) ? there.inode : undefined
+  return places.isOrdinary(there.inode, place) ? there.inode : undefined
 }
 
 /**
  * The place that the author of `write` knew for a file or folder, if a concurrent op has moved it. It counts as not moved
  * if a device has given it a name since, with knowledge of the write.
  */
-export function placeBefore({ ops }: Scene, { ino }: Inode, write: number): Name | undefined {
+export function placeBefore(scene: Scene, inode: Inode, write: number): Name | undefined {
+  const last = scene.ops.changesOf(inode.ino).findLast(({ gained }) => gained)
+  return last && scene.ops.areConcurrent(last.id, write) ? knownPlace(scene, inode, write) : undefined
+}
+
+/** The place that the author of `write` knew for a file or folder, if a concurrent op has changed its name. */
+function knownPlace({ ops }: Scene, { ino }: Inode, write: number): Name | undefined {
   const changes = ops.changesOf(ino)
   const unseen = changes.filter(({ id }) => ops.areConcurrent(id, write))
-  const last = changes.findLast(({ gained }) => gained)
-  if (!last || !unseen.includes(last)) return undefined
-  const ownMove = changes.findLast((one) => isMove(one) && ops.hasSeen(write, one.id))
+  const ownMove = unseen.length > 0 ? changes.findLast((one) => isMove(one) && ops.hasSeen(write, one.id)) : undefined
   return ownMove?.gained ?? unseen.find(({ lost }) => lost)?.lost
 }
 
 /** `presentPlace` for the name that the author of `write` knew for a file or folder. */
 function pathOf(scene: Scene, inode: Inode, write: number, left: Permissions[], below: Set<Inode>): Name | undefined {
-  const { places } = scene
-  const place = placeBefore(scene, inode, write) ?? (inode.nlink > 0 ? places.of(inode) : places.lastOf(inode))
+  const { ops, places } = scene
+  // A folder that dfs has moved back may have lost its name to a namesake.
+  const last = ops.changesOf(inode.ino).findLast(({ gained }) => gained)
+  const former = inode.isDir && last && ops.isTidying(last.id) ? knownPlace : placeBefore
+  const place = former(scene, inode, write) ?? (inode.nlink > 0 ? places.of(inode) : places.lastOf(inode))
   return place && presentPlace(scene, place, write, left, below)
 }
 

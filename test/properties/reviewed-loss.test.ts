@@ -35,8 +35,15 @@ test('a file with hard links is neither lost nor hidden when its other names go'
     `${linked}, 2 write d/f 2, 1 rm d/link, 2 mv d/f e/f, 2 create d/f, 2 mv d/f e/f`,
     '1 ln d/f d/link, 1 sync, 3 write d/f 10, 3 mv d/f .Trash-0/files/f, 3 create d/tmp, 3 mv d/tmp d/f, 1 mv d .Trash-0/files/d, 1 rm .Trash-0/files/d/link, 3 mv d/f .Trash-0/files/f',
     '1 create d/o, 1 write d/o 2, 1 rm d/f, 1 ln d/o d/f, 2 mv d e/d, 2 mkdir d, 2 create d/f',
+    '1 create d/o, 1 write d/o 2, 1 rm d/f, 1 ln d/o d/f, 1 rm d/f, 2 mv d e/d, 2 mkdir d, 2 create d/f',
+    '1 ln d/f d/link, 1 mkdir .x, 1 mv d/f .x/f, 1 mv d .Trash-0/files/d, 1 mkdir d, 1 create d/f, 3 write d/f 2',
   ]
   checkAll(t, scripts.map(parse))
+})
+
+test('an edit is copied to its path although its folder has come back from the trash beside a namesake', (t) => {
+  const filing = '1 mv d/f e/f, 1 rm d, 1 mkdir d, 1 create d/f, 3 write d/f 2, 3 deposit'
+  checkAll(t, [parse(`${filing}, 2 mv d .Trash-0/files/d, 2 collect, 2 review`)])
 })
 
 test('devices that meet only through a storage device lose nothing', (t) => {

@@ -29,6 +29,16 @@ export class Whereabouts {
         this.#paths.set(text, (this.#paths.get(text) ?? new Set<string>()).add(path))
       }
     }
+    for (const { path, id, lines } of before) {
+      const link = after.find((one) => one.id === id)
+      if (link && !after.some((one) => one.path === path)) for (const text of lines) this.#prefer(text, link.path)
+    }
+  }
+
+  /** After the removal of a hard link, its author looks for the text under a remaining one. */
+  #prefer(text: number, path: string): void {
+    const paths = this.#paths.get(text)
+    if (paths?.delete(path)) paths.add(path)
   }
 
   /** Throws if one of the `owed` texts that were written since the last check is out of place, and neither its file nor a folder above is `noticed`. */
