@@ -184,7 +184,7 @@ test('what a killed daemon has told others of can be read', { skip: !HAS_ETCD },
   t.alike(readdirSync(a.dir).sort(), readdirSync(b.dir).sort())
 })
 
-longTest('a cluster that asks for certificates', { skip: !HAS_ETCD }, async (t) => {
+test('a cluster that asks for certificates', { skip: !HAS_ETCD }, async (t) => {
   const dir = scratchDir(t)
   await makeCertificates(dir)
   const file = (name: string) => join(dir, name)
@@ -200,11 +200,11 @@ longTest('a cluster that asks for certificates', { skip: !HAS_ETCD }, async (t) 
   const a = new TestDevice(t, 'anna')
   const bare = await a.dfs(['create', '--order', `etcd://${cluster.endpoints}/family?cacert=${file('ca.pem')}`])
   t.is(bare.code, 1, bare.stderr)
-  await a.ok(
-    'create',
-    '--order',
-    `etcd://${cluster.endpoints}/family?cacert=${file('ca.pem')}&cert=${file('cert.pem')}&key=${file('key.pem')}`,
-  )
+  const access = `family?cacert=${file('ca.pem')}&cert=${file('cert.pem')}&key=${file('key.pem')}`
+  const mapped = cluster.endpoints.replace('127.0.0.1', '[::ffff:7f00:1]')
+  const misnamed = await a.dfs(['create', '--order', `etcd://${mapped}/${access}`])
+  t.ok(/does not match certificate/.test(misnamed.stderr), misnamed.stderr)
+  await a.ok('create', '--order', `etcd://${cluster.endpoints}/${access}`)
   await a.ok('mkdir', '/made')
   t.ok((await a.ok('ls')).includes('made'))
 })

@@ -2,6 +2,8 @@
  * A connection to one member of an etcd cluster, by @grpc/grpc-js. That package and @grpc/proto-loader are optional,
  * and loaded only for drives whose order a quorum decides.
  */
+import { isIP } from 'node:net'
+import type { ConnectionOptions } from 'node:tls'
 import type { ChannelCredentials, Client, Metadata, ServiceError } from '@grpc/grpc-js'
 import type { MethodDefinition } from '@grpc/proto-loader'
 import { fail } from '../../errors.js'
@@ -150,6 +152,9 @@ export class EtcdClient {
     const create = security._createSecureConnector.bind(security)
     security._createSecureConnector = (...given) => {
       const connector = create(...given)
+      // grpc-js also sends an IP address as the TLS server name, which Node refuses. The certificate is checked against `host`.
+      const { connectionOptions: tls } = connector as { connectionOptions?: ConnectionOptions }
+      if (tls && isIP(tls.servername ?? '')) delete tls.servername
       const connect = connector.connect.bind(connector)
       connector.connect = (socket) => {
         const end = () => {
