@@ -234,15 +234,12 @@ export class KernelView {
     const inodeOf = (node: number) => tree.get(this.#names.directoryOf(node))
     const found = () => posix.lookup(this.#names.directoryOf(dir), name)
     const isFree = () => typeof found() === 'string'
-    if (moved !== 0 && this.merged.shown(moved) !== moved) {
-      // The directory was merged with another, and is still shown under its old number.
-      const now = found()
-      if (typeof now !== 'string' && now.ino === moved) return
-    }
+    const now = found()
+    const directory = typeof now !== 'string' && now.isDir ? now.ino : 0
+    // The directory was merged with another, and is still shown under its old number.
+    if (moved !== 0 && this.merged.shown(moved) !== moved && directory === moved) return
     // A program may enter a new directory before the kernel gets this. Dropping its name would then break getcwd(3).
-    const shown = this.#names.lookup(this.#names.directoryOf(dir), name)
-    const isDirectory = typeof shown !== 'string' && shown.isDir
-    notifier.invalEntry(dir, name, moved !== 0 || isDirectory ? isFree : undefined)
+    notifier.invalEntry(dir, name, moved !== 0 || directory !== 0 ? isFree : undefined)
     if (moved === 0 || inodeOf(moved)?.parent === inodeOf(dir)?.ino) return
     this.moved.note(moved, () => {
       notifier.invalEntry(dir, name, isFree() ? undefined : isFree)
