@@ -48,12 +48,18 @@ async function eventsOf(devices: MountedDevices, watching: Watching, act: () => 
   return [...new Set(lines)].join('; ')
 }
 
-/** Counts the changes that a device makes itself. */
-function countOps({ drive }: MountedDevice): () => string[] {
-  const types: string[] = []
+/**
+ * Records the changes that a device makes itself, other than a new ctime for a hidden edit. It needs one if the writer's flush
+ * overlaps the next write, because both ops then have the same times.
+ */
+function recordOps({ drive }: MountedDevice): () => string[] {
+  const ops: string[] = []
   const submit = drive.engine.submit.bind(drive.engine)
-  drive.engine.submit = (op, ...rest) => (types.push(op.type), submit(op, ...rest))
-  return () => types
+  drive.engine.submit = (op, ...rest) => {
+    if (op.type !== 'setattr' || op.facts?.reason !== 'hidden-edit' || op.mtime) ops.push(JSON.stringify(op))
+    return submit(op, ...rest)
+  }
+  return () => ops
 }
 
 /** Applies the drive's events to a table of names, and returns those that did not fit the table. */
@@ -158,7 +164,7 @@ test('programs that watch a mount are told of changes from elsewhere', async (t)
 
   await t.test('a copy that is kept by events alone equals the tree, and the log gains no op', async (t) => {
     const copy = await mirror(t, b.path('r'))
-    const ops = countOps(b)
+    const ops = recordOps(b)
     const wrong = checkSequence(b.drive, (await b.drive.stat('/r')).ino)
     for (let seed = 1; seed <= (IS_LONG ? 20 : 1); seed++) {
       await change(a.path('r'), seed, 600)

@@ -31,8 +31,9 @@ test("the kernel's caches are true after a kill that has lost their invalidation
   const names = ['changed', 'removed', 'replaced', 'created', 'folder/inside', 'moved/inside']
   const look = () =>
     p.do(`[text(name) if path.exists(name) else None for name in ${JSON.stringify(names)}] + sorted(listdir('.'))`)
-  const before = await look()
+  // A repeated notification would drop the listing that the kernel is about to cache.
   a.inject('notifications')
+  const before = await look()
   for (const name of ['changed', 'created', 'next']) await save(b.path(name), 'newer')
   await fs.appendFile(b.path('grown'), ' bert')
   await fs.unlink(b.path('removed'))
