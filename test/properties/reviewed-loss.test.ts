@@ -52,3 +52,8 @@ test('devices that meet only through a storage device lose nothing', (t) => {
     Array.from({ length: IS_LONG ? 500 : 20 }, (_, i) => storageScript(i + 1, 4)),
   )
 })
+
+test('a file that a namesake has displaced stays in its private folder when that is moved', (t) => {
+  const replacing = '2 rm d/f, 2 rm d, 2 mkdir d, 2 create d/f, 2 write d/f 3'
+  checkAll(t, [parse(`${ATTACHMENTS['a private folder']}, 1 sync, 1 write d/f 2, ${replacing}, 3 mv d x`)])
+})

@@ -19,10 +19,11 @@ export class Sides {
   /** `mark` is the `op` of the name's Place. It tells the hard links of a file apart. */
   of(ino: number, mark = 0): Side {
     const state = this.#state
-    const original = isCopyNumber(ino) ? state.conflictOf(ino)?.of : undefined
-    const placement =
-      this.placementOf(ino, mark) ??
-      (original ? this.placementOf(original) : this.#here(placementsBy(state.opOf(Math.abs(mark)), 0)).at(0))
+    const conflict = state.conflictOf(ino)
+    const original = isCopyNumber(ino) ? conflict?.of : undefined
+    // The mark of a displaced file is the op of its rival, which may be on the other side.
+    const marked = this.#here(placementsBy(state.opOf(Math.abs(mark)), 0)).find((one) => one.ino !== conflict?.of)
+    const placement = this.placementOf(ino, mark) ?? (original ? this.placementOf(original) : marked)
     return placement ? this.numbers.get(placement.parent)! : this.#elder()
   }
 

@@ -22,6 +22,7 @@ export const REUSES: Record<string, string> = {
 /** What the document has, apart from its text. */
 export const ATTACHMENTS: Record<string, string> = {
   nothing: '1 forget',
+  'a private folder': `1 chmod d ${0o700}, 1 forget`,
   'an attribute': '1 setxattr d/f 1, 1 forget',
   'a hard link': '1 setxattr d/f 1, 1 ln d/f d/link, 1 forget',
 }
