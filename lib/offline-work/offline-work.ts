@@ -168,6 +168,7 @@ export class OfflineWork implements MergeFollower {
         tree: replica.tree,
         order: this.#order!,
         now: () => clock.now(),
+        deviceOf: (log) => replica.log.deviceOf(log),
         newIno: () => replica.journal.newIno(),
         // Also for new names: a review that waits while merges go on would outlast its entries, and find nothing to do.
         reserve: () => space.takeChange(),

@@ -5,12 +5,15 @@
  */
 import { foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
+import { slice } from '../tree/merge/contents.js'
 import { isCopyNumber } from '../tree/merge/numbers.js'
 import type { Extent } from '../tree/merge/state.js'
 import { PRIVATE_FOLDER } from '../tree/permissions.js'
+import { rootOf } from '../tree/seen-file.js'
 import { isMove, type Move, type Name, type Overwrite } from './recent-ops.js'
 import { presentPlace } from './replaced-paths.js'
 import type { Scene } from './scene.js'
+import type { Span } from './tree-edits.js'
 
 interface Clash {
   file: Inode
@@ -26,7 +29,9 @@ export function keepOverwritten(scene: Scene, ino: number): void {
   const { tree, ops, places } = scene
   const file = tree.get(ino)
   if (!file || file.nlink > 1) return
-  const clashes = ops.overwritesOf(ino).flatMap((write) => clashOf(scene, file, write) ?? [])
+  const met = ops.overwritesOf(ino).flatMap((write) => clashOf(scene, file, write) ?? [])
+  const clashes = met.filter((clash) => !hasMovedOn(scene, clash))
+  for (const clash of met) if (!clashes.includes(clash)) keepPrivate(scene, clash)
   const clash = clashes.at(0)
   if (!clash) return
   const [{ id }, filed] = [clash.write, clash.move.gained]
@@ -37,25 +42,29 @@ export function keepOverwritten(scene: Scene, ino: number): void {
 
 function clashOf(scene: Scene, file: Inode, write: Overwrite): Clash | undefined {
   const { tree, ops, places } = scene
-  const moves = ops
-    .changesOf(file.ino)
-    .filter((change) => !ops.isTidying(change.id))
-    .filter(isMove)
+  const moves = ops.movesOf(file.ino)
   const unseen = moves.filter(({ id }) => ops.areConcurrent(id, write.id))
   const move = unseen.at(-1)
   if (!move || !tree.get(move.gained.dir)?.nlink || !places.isVisible(file, move.gained)) return undefined
   const own = moves.findLast((one) => !unseen.includes(one) && !ops.hasSeen(unseen[0].id, one.id))
   const written = own?.gained ?? unseen[0].lost
-  return ops.isSame(written, move.gained) || hasMovedOn(scene, file, write, move)
-    ? undefined
-    : { file, write, move, written }
+  return ops.isSame(written, move.gained) ? undefined : { file, write, move, written }
+}
+
+/** The new contents stay at the place of the move, which was not meant to publish them. */
+function keepPrivate({ tree, ops, edits }: Scene, { file, write, written }: Clash): void {
+  const copies = [...(tree.rows.conflictsOf(file.ino) ?? [])].filter(isCopyNumber).flatMap((ino) => tree.get(ino) ?? [])
+  for (const one of [file, ...copies])
+    if (one.nlink > 0 && ops.hasSeen(rootOf(tree.rows, one), write.id))
+      edits.keepPrivate(one, foldersFrom(tree, written.dir))
 }
 
 /** Whether the moved version has been edited, replaced or deleted since. The other rules then keep what is wanted. */
-function hasMovedOn({ ops }: Scene, { ino }: Inode, write: Overwrite, move: Move): boolean {
+function hasMovedOn({ ops }: Scene, { file: { ino }, write, move }: Clash): boolean {
   const isOther = (id: number): boolean => !ops.isTidying(id) && ops.areConcurrent(id, write.id)
-  const isRemoved = ops.changesOf(ino).some((one) => !isMove(one) && isOther(one.id) && ops.hasSeen(one.id, move.id))
-  const isReplaced = ops.stepsFrom(ino).some(({ id }) => isOther(id) && ops.hasSeen(id, move.id))
+  const isLater = (id: number): boolean => id !== move.id && isOther(id) && ops.hasSeen(id, move.id)
+  const isRemoved = ops.changesOf(ino).some((one) => !isMove(one) && isLater(one.id))
+  const isReplaced = ops.stepsFrom(ino).some(({ id }) => isLater(id))
   const isEdit = (id: number): boolean =>
     !ops.isNaming(ino, id) &&
     !ops.isAppend(id) &&
@@ -68,16 +77,38 @@ function separate(scene: Scene, clash: Clash): void {
   const { file, write, move } = clash
   const former = scene.versionOf(file, write.base)
   if (!former?.size) return
-  const present = tree.rows.allExtents(file.ino)
-  if (former.size === file.size && chunksOf(former.extents) === chunksOf(present)) return
+  const { written, lines } = partLines(scene, clash)
+  if (former.size === written.size && chunksOf(former.extents) === chunksOf(written.extents)) return
   // The two documents have shared their permissions, so neither may profit from a change that was meant for the other.
   const byWriter = ops.attributesBeside(file.ino, move.id)
   const isGivenAway = byWriter.some((op) => op.type === 'setattr' && op.uid !== undefined)
   const uid = isGivenAway ? tree.get(move.gained.dir)!.uid : file.uid
   const attributes = { uid, left: byWriter.length > 0 ? [PRIVATE_FOLDER] : [] }
   if (places.at(move.gained)?.inode === file) vacate(scene, clash)
-  edits.copyVersion(file, { ...former, mtime: write.mtime }, freeName(scene, move.gained, file), attributes)
+  const filed = { ...joined([former, ...lines]), mtime: write.mtime, version: write.base }
+  edits.copyVersion(file, filed, freeName(scene, move.gained, file), attributes)
+  if (lines.length > 0 && file.nlink > 0 && !scene.isBeingWritten(file.ino)) edits.write(file, written)
   if (file.nlink > 0 && ops.attributesBeside(file.ino, write.id).length > 0) edits.keepPrivate(file, [PRIVATE_FOLDER])
+}
+
+/** The merge has put the lines that were appended to the moved version behind the new contents. */
+function partLines({ tree, ops }: Scene, { file, write, move }: Clash): { written: Span; lines: Span[] } {
+  const extents = tree.rows.allExtents(file.ino)
+  const span = (off: number, size: number): Span => ({ size, extents: slice(extents, off, off + size, 0) })
+  const runs = tree.rows.appended.of(file.ino)
+  const filed = runs.filter(({ op }) => ops.areConcurrent(op, write.id) && !ops.areConcurrent(op, move.id))
+  const spansOf = (some: typeof runs): Span[] => some.map(({ off, len }) => span(off, len))
+  const rest = spansOf([...new Set(runs).difference(new Set(filed))])
+  return { written: joined([span(0, runs.at(0)?.off ?? file.stored.size), ...rest]), lines: spansOf(filed) }
+}
+
+function joined(spans: Span[]): Span {
+  const whole = { size: 0, extents: [] as Extent[] }
+  for (const { size, extents } of spans) {
+    for (const extent of extents) whole.extents.push({ ...extent, off: whole.size + extent.off })
+    whole.size += size
+  }
+  return whole
 }
 
 /** A database with a journal stays, because the two must not be parted. */

@@ -11,7 +11,7 @@ import {
   type XattrOp,
 } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
-import { hasSeen, type Order } from '../replica/concurrency.js'
+import { hasSeen, logOf, type Order } from '../replica/concurrency.js'
 import { plainName } from '../tree/conflict-name.js'
 import type { Tree } from '../tree/tree.js'
 import { nameChangesOf, type Name, type NameChange } from '../vfs/superseded/name-changes.js'
@@ -99,6 +99,18 @@ export class RecentOps {
   /** In the order of their ops. */
   changesOf(ino: number): NameChange[] {
     return this.#changes.get(ino)?.toSorted((a, b) => this.compare(a.id, b.id)) ?? []
+  }
+
+  /** The moves of a file by people, in their order. A new hard link and the removal of another one are a move too. */
+  movesOf(ino: number): Move[] {
+    const changes = this.changesOf(ino).filter(({ id }) => !this.isTidying(id))
+    return changes.flatMap((change, i) => {
+      if (isMove(change)) return change
+      const { id, lost, discarded } = change
+      const link = changes.slice(0, i).findLast((one) => logOf(one.id) === logOf(id))
+      const gained = link?.lost ? undefined : link?.gained
+      return lost && gained && !discarded && !this.isSame(lost, gained) ? { id, ino, lost, gained } : []
+    })
   }
 
   /** In the order of their ops. */

@@ -17,6 +17,8 @@ export function moveBackRestored(scene: Scene, ino: number): void {
   for (const item of [inode, ...foldersUpFrom(tree, places.parentOf(inode))]) {
     const removal = ops.removals.get(item.ino)
     if (removal === undefined || tree.rows.conflicts.has(item.ino) || (!item.isDir && item.nlink > 1)) continue
+    // The removal of one of two hard links has completed a move.
+    if (!item.isDir && !ops.changesOf(item.ino).some(({ id, discarded }) => id === removal && discarded)) continue
     // If a third device has moved it, the move wins against the removal, and the write has plainly followed it.
     const naming = ops.changesOf(item.ino).findLast(({ gained }) => gained)
     if (!naming || !ops.hasSeen(removal, naming.id)) continue

@@ -2,17 +2,23 @@
 import type { Reason } from '../log/facts.js'
 import type { SetAttrOp, XattrOp } from '../log/ops.js'
 import { logOf } from '../replica/concurrency.js'
+import { isConflictName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import type { Permissions } from '../tree/permissions.js'
+import { authorOp, restoredAuthorOf, type Author } from '../tree/restored-author.js'
 import type { Outcome, Tree } from '../tree/tree.js'
 import { chunksIn, contentOf, originalOf, type Content, type Original } from '../tree/writer/original.js'
-import { TreeWriter, type Place, type TreeWriterHost } from '../tree/writer/tree-writer.js'
+import { TreeWriter, type Made, type Place, type TreeWriterHost } from '../tree/writer/tree-writer.js'
 import { bytesOf, type Name } from './recent-ops.js'
 
 export interface TreeEditsHost extends TreeWriterHost<Outcome> {
   /** Throws ENOSPC if the disk has no room for another change. */
   reserve(): void
+  /** The public key of the device that writes a log. */
+  deviceOf(log: number): Buffer
 }
+
+export type Span = Pick<Content, 'size' | 'extents'>
 
 export class TreeEdits {
   readonly #host: TreeEditsHost
@@ -48,19 +54,26 @@ export class TreeEdits {
    */
   copy(file: Inode, to: Name, left: Permissions[]): void {
     this.#host.reserve()
-    this.#writer.copy(this.#originalOf(file, left), this.#placeOf(to), contentOf(this.#tree, file))
+    const made = this.#writer.copy(this.#originalOf(file, left), this.#placeOf(to), contentOf(this.#tree, file))
+    this.#credit(made, to, restoredAuthorOf(this.#tree, file) ?? this.#authorOf(file.version || file.ino))
   }
 
   /** Recreates an earlier version of a file as a document of its own, which later changes to the file do not withdraw. */
   copyVersion(
     file: Inode,
-    version: Omit<Content, 'chunk'>,
+    version: Omit<Content, 'chunk'> & { version: number },
     to: Name,
     attributes: Pick<Original, 'uid' | 'left'>,
   ): void {
     this.#host.reserve()
     const original = { ...originalOf(this.#tree, file, []), ...attributes, mtime: version.mtime, linkKey: undefined }
-    this.#writer.copy(original, this.#placeOf(to), { ...version, chunk: chunksIn(this.#tree) })
+    const made = this.#writer.copy(original, this.#placeOf(to), { ...version, chunk: chunksIn(this.#tree) })
+    this.#credit(made, to, this.#authorOf(version.version || file.ino))
+  }
+
+  /** Replaces the contents of a file by some of its own extents. */
+  write(file: Inode, span: Span): void {
+    this.#writer.write(file, { ...contentOf(this.#tree, file), ...span })
   }
 
   /** Lets `copy` link a copy of `file` that exists already. */
@@ -95,6 +108,16 @@ export class TreeEdits {
 
   remove(file: Inode, place: Name): void {
     this.#writer.remove(file, this.#placeOf(place))
+  }
+
+  /** Without the mark, `--keep mine` would take a conflict copy for the work of the device that has made it. */
+  #credit(made: Made, { name }: Name, author: Author): void {
+    const copy = typeof made === 'number' && isConflictName(bytesOf(name)) ? this.#tree.get(made) : undefined
+    if (copy?.isFile) this.#writer.submit(authorOp(copy, author, this.#host.now()))
+  }
+
+  #authorOf(op: number): Author {
+    return { device: this.#host.deviceOf(logOf(op)), name: this.#tree.rows.author(logOf(op)) }
   }
 
   #originalOf(inode: Inode, left: Permissions[]): Original {

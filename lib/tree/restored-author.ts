@@ -1,4 +1,4 @@
-/** A restored side of a conflict is a new file of the restoring device. A mark names the device that had written it. */
+/** A side of a conflict that dfs restores or copies is a new file of that device. A mark names the device that had written it. */
 import type { Time } from '../clock.js'
 import type { XattrOp } from '../log/ops.js'
 import { orElse } from '../util/processes.js'

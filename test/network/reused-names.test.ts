@@ -1,6 +1,7 @@
 /** A name that is used again never costs the document that had it (docs/internals/merging.md, rules 3 and 6). */
 import test, { type Assert } from 'brittle'
 import type { Drive } from '../../lib/drive.js'
+import { restoredAuthorOf } from '../../lib/tree/restored-author.js'
 import type { Group } from '../helpers/group.js'
 import { longTest } from '../helpers/long-test.js'
 import { expectFiles, pair, saveByRename, trash } from '../helpers/two-offline.js'
@@ -120,7 +121,7 @@ const FOLLOWED: Record<string, [mover: Work, writer: Work, files: string[]]> = {
   'a line for the moved file': [
     (drive) => file(drive).then(() => drive.fs.appendFile('/receipt', 'line\n')),
     async () => {},
-    ['/receipt=receipt\n', '/scan=payslip\nline\n'],
+    ['/receipt=receipt\nline\n', '/scan=payslip\n'],
   ],
 }
 
@@ -156,4 +157,43 @@ longTest('neither document is opened by a change of mode that was meant for the 
 test('a save in place follows its file', async (t) => {
   const edit: Work = async ({ fs }) => fs.writeFile('/scan', `${await fs.readFile('/scan', 'utf8')}, paid`)
   await inBothOrders(t, { '/scan': 'receipt' }, [file, edit], ['/receipt=receipt, paid'])
+})
+
+longTest('a document that is filed with a link and a removal stays filed', async (t) => {
+  const fileByLink: Work = ({ fs }) => fs.link('/scan', '/receipt').then(() => fs.rm('/scan'))
+  const overwrite: Work = ({ fs }) => fs.writeFile('/scan', 'payslip\n')
+  const append: Work = ({ fs }) => fs.appendFile('/scan', 'paid\n')
+  await inBothOrders(t, { '/scan': 'receipt\n' }, [fileByLink, overwrite], ['/receipt=receipt\n', '/scan=payslip\n'])
+  await inBothOrders(t, { '/scan': 'receipt\n' }, [fileByLink, append], ['/receipt=receipt\npaid\n'])
+})
+
+longTest('publishing and saving a document does not publish the one that has overwritten it', async (t) => {
+  const group = await pair(t, { '/private/scan': 'receipt' })
+  const [desk] = group.drives
+  await desk.chmod('/private', 0o700)
+  await desk.chmod('/private/scan', 0o644)
+  await group.write(
+    ({ fs }) => fs.rename('/private/scan', '/receipt').then(() => saveByRename(desk, '/receipt', 'paid')),
+    ({ fs }) => fs.writeFile('/private/scan', 'payslip'),
+  )
+  await expectFiles(t, group, ['/receipt (conflict, desk)=paid', '/receipt=payslip'])
+  t.is((await desk.stat('/receipt')).mode & 0o777, 0o600)
+})
+
+test('a copy of an edit at its former path counts as the work of its author, whichever device makes it', async (t) => {
+  const group = await pair(t, { '/docs/plan': 'old' })
+  const [desk, laptop] = group.drives
+  await group.write(
+    async ({ fs }) => {
+      await fs.rename('/docs', '/archive')
+      await fs.mkdir('/docs')
+      await fs.writeFile('/docs/plan', 'new')
+    },
+    (drive) => saveByRename(drive, '/docs/plan', 'edited'),
+  )
+  await expectFiles(t, group, ['/archive/plan=edited', '/docs/plan (conflict, laptop)=edited', '/docs/plan=new'])
+  const [{ aside }] = await laptop.conflicts()
+  t.alike([aside.deviceName, aside.isThisDevice], ['laptop', true])
+  const { ino } = await desk.stat(aside.path)
+  t.is(restoredAuthorOf(desk.tree, desk.tree.get(ino)!)?.name, 'laptop')
 })

@@ -171,6 +171,7 @@ export class Device {
       now: () => ({ sec: Math.floor(this.clockMs / 1000), nsec: 0 }),
       newIno: () => this.newIno(),
       reserve: () => {},
+      deviceOf: (log: number) => Buffer.alloc(32, this.tree.rows.author(log)),
       submit: (op: Op) => engine.submitNow(op),
       isBeingWritten: (ino: number) => ino === this.handle,
       knowsGit: true,
