@@ -11,7 +11,7 @@ import {
   type XattrOp,
 } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
-import { hasSeen, logOf, type Order } from '../replica/concurrency.js'
+import { firstKnowing, hasSeen, logOf, type Order } from '../replica/concurrency.js'
 import { plainName } from '../tree/conflict-name.js'
 import type { Tree } from '../tree/tree.js'
 import { nameChangesOf, type Name, type NameChange } from '../vfs/superseded/name-changes.js'
@@ -58,13 +58,13 @@ export class RecentOps {
   readonly #appends = new Set<number>()
   readonly #facts = new Map<number, Facts>()
 
-  /** It reads from the start of the `window` to the end of the logs. */
+  /** It reads from the start of the `window` to the end of the logs. Other logs may have a review of the same ops. */
   constructor(order: Order, tree: Tree, window: Vector) {
     this.#order = order
     this.#tree = tree
     this.#nextSeqs = new Map(window)
     for (const inc of order.timeline.incarnations())
-      if (!window.has(inc)) this.#nextSeqs.set(inc, order.timeline.last(inc)!.seq + 1)
+      if (!window.has(inc)) this.#nextSeqs.set(inc, firstKnowing(order, inc, window))
   }
 
   /** Reads one more entry. Returns false if the index is up to date. */

@@ -51,6 +51,18 @@ export function widen(window: Vector, order: Order, inc: number, seq: number): v
   }
 }
 
+/** The first entry of the log `inc` that has seen an entry of the window. If there is none, the next one to come. */
+export function firstKnowing({ timeline, contextAt }: Order, inc: number, window: Vector): number {
+  let [low, high] = [timeline.first(inc)!.seq, timeline.last(inc)!.seq + 1]
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2)
+    const context = contextAt(inc, middle)
+    if (window.entries().some(([log, from]) => (context.get(log) ?? 0) >= from)) high = middle
+    else low = middle + 1
+  }
+  return low
+}
+
 /** In each other log, the first entry with ops that an entry had not seen. */
 function firstUnseen({ timeline, contextAt }: Order, inc: number, seq: number): [inc: number, seq: number][] {
   const found: [number, number][] = []

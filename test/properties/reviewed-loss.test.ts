@@ -1,7 +1,8 @@
 /** The review after a merge loses no text, attribute or hard link. Longer runs: `npm run soak -- reviews`. */
 import test, { type Assert } from 'brittle'
-import { CHANGES, SAVES } from '../helpers/convergence/everyday.js'
-import { failureOf, parse, type Script } from '../helpers/convergence/play.js'
+import { CHANGES, SAVES, START } from '../helpers/convergence/everyday.js'
+import { describe } from '../helpers/convergence/outcomes.js'
+import { failureOf, parse, playing, type Script } from '../helpers/convergence/play.js'
 import { ATTACHMENTS, checkReviews, pairScripts, REUSES, storageScript } from '../helpers/convergence/reviews.js'
 import { IS_LONG } from '../helpers/long.js'
 
@@ -56,4 +57,13 @@ test('devices that meet only through a storage device lose nothing', (t) => {
 test('a file that a namesake has displaced stays in its private folder when that is moved', (t) => {
   const replacing = '2 rm d/f, 2 rm d, 2 mkdir d, 2 create d/f, 2 write d/f 3'
   checkAll(t, [parse(`${ATTACHMENTS['a private folder']}, 1 sync, 1 write d/f 2, ${replacing}, 3 mv d x`)])
+})
+
+test('a review does not repeat a copy that has arrived since the merge', (t) => {
+  const apart = '1 mv d x, 1 mkdir d, 1 create d/f, 1 write d/f 2, 2 write d/f 3'
+  const meetings = '3 pull 1, 3 pull 2, 3 review, 2 pull 1, 2 pull 3, 2 review, 1 rest'
+  playing([{ reviews: true }, { reviews: true }, { reviews: true }], (play) => {
+    for (const step of parse(`${START}, ${apart}, ${meetings}`)) play.step(step)
+    t.is(describe(play.devices[0]).match(/d\/f\*=3/g)?.length, 1)
+  })
 })
