@@ -32,6 +32,12 @@ test('a move wins against the removal of a file that was moved elsewhere, and di
   t.is(outcomeOf(`${FILE}, 1 sync, 1 mv f g, 2 mv f h, 1 create h, 2 rm h`), 'g=1 h=')
 })
 
+test('a conflict copy stays listed if its hard link gets a name back', (t) => {
+  const saves = '1 create tmp, 1 write tmp 2, 1 rm f, 1 ln tmp f, 1 rm tmp, 2 mv f g, 2 create f, 2 write f 3, 2 rm g'
+  const backups = '1 ln f g, 1 rm f, 1 create f, 1 write f 4, 2 mv f g, 2 rm g'
+  t.is(outcomeOf(`${FILE}, 1 sync, ${saves}, ${backups}`), 'f*=2 f=4 g=2')
+})
+
 check('a file goes only with its last hard link', `${FILE}, 1 ln f g`, [
   [['rm f', 'rm g'], 'f=1', 'g=1'],
   [['rm f', 'mv f h'], 'g=1 h=1'],

@@ -4,6 +4,7 @@
  */
 import type { Time } from '../../clock.js'
 import { plainName } from '../conflict-name.js'
+import { listIfMarked } from './listing.js'
 import { isCopyNumber } from './numbers.js'
 import { lastNamingOf, markOf, wasRemoved } from './placements.js'
 import type { Side, Sides } from './sides.js'
@@ -61,6 +62,8 @@ function restoreNames(state: MergeState, { sides, dirs, parted }: Separation, ti
     state.touchNames(dir, 0)
     state.stamp(dir, time)
     state.setConflict(ino, null)
+    const file = state.get(ino)!
+    if (!file.isDir && file.nlink > 1) listIfMarked(state, file, conflict)
     restored.push([ino, conflict.of])
   }
   return restored

@@ -6,6 +6,7 @@
 import type { Time } from '../../clock.js'
 import type { RenameOp, UnlinkOp } from '../../log/ops.js'
 import { splitSuffix } from '../companions.js'
+import { listIfMarked } from './listing.js'
 import { isCopyNumber } from './numbers.js'
 import { markOf, placementsBy, placementsOf, removesName, type Placement } from './placements.js'
 import { authorOf, type MergeInode, type MergeState } from './state.js'
@@ -63,4 +64,5 @@ function restore(state: MergeState, { names, copies }: MergeSteps, arrival: Plac
   state.stamp(dir, time)
   state.setConflict(ino, holder === undefined ? null : { of: holder, op: aside ? conflict.op : id })
   if (holder !== undefined) copies.drop(file, id, time)
+  else if (file.nlink > 1) listIfMarked(state, file, conflict)
 }
