@@ -31,7 +31,8 @@ export class Whereabouts {
     }
     for (const { path, id, lines } of before) {
       const link = after.find((one) => one.id === id)
-      if (link && !after.some((one) => one.path === path)) for (const text of lines) this.#prefer(text, link.path)
+      if (link && !after.some((one) => one.path === path && one.id === id))
+        for (const text of lines) this.#prefer(text, link.path)
     }
   }
 
