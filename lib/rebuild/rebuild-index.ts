@@ -5,10 +5,8 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { fail } from '../errors.js'
-import { isDiskError } from '../faults/causes.js'
 import type { DriveKeys } from '../keys/derive.js'
 import type { Device } from '../keys/device.js'
-import { connect } from '../store/index/connect.js'
 import { copyIntactRows, UNKNOWN_TABLES } from '../store/index/copy-intact.js'
 import { addNotes, DAMAGE_ADVICE, forgetDamagedPages, hasNote, type NoteKind } from '../store/index/damage-notes.js'
 import { countAffected, lostRowsOf, type LostRows } from '../store/index/lost-rows.js'
@@ -16,6 +14,7 @@ import { RawPages } from '../store/index/raw-pages.js'
 import { TABLE_SCOPE } from '../store/index/scopes.js'
 import { hasRoomForCopy, replaceIndex } from '../store/replace-index.js'
 import { copyFileSync, linkSync, rmSync, writeFileSync } from '../util/store-fs.js'
+import { checkpointDamaged } from './checkpoint-damaged.js'
 import { cutHistory, dropLostSteps, HISTORY_TABLES } from './cut-history.js'
 import { DamagedIndex } from './damaged-index.js'
 import {
@@ -55,7 +54,7 @@ export function rebuildIndex(store: RebuiltStore): void {
   const isAsked = hasNote(path, 'asked')
   if (isAsked && !existsSync(path)) writeFileSync(path, '', { mode: 0o600 })
   const hasCrashed = existsSync(`${path}-wal`)
-  checkpoint(path)
+  checkpointDamaged(path)
   if (!hasRoomForCopy(path))
     throw fail(
       'ENOSPC',
@@ -77,24 +76,6 @@ export function rebuildIndex(store: RebuiltStore): void {
   } finally {
     pages.close()
   }
-}
-
-/** SQLite writes the WAL into the database when its last connection closes, even if it cannot read the schema. */
-function checkpoint(path: string): void {
-  if (!existsSync(`${path}-wal`)) return
-  const sql = connect(path, { fileMustExist: true })
-  try {
-    sql.pragma('schema_version')
-  } catch (error) {
-    if (!isDiskError(error)) throw error
-  } finally {
-    sql.close()
-  }
-  if (existsSync(`${path}-wal`))
-    throw fail(
-      'ENOSPC',
-      `cannot write the log of the damaged index ${path}; make sure that its disk has free space, then run dfs repair`,
-    )
 }
 
 function keepDamaged(path: string, kept: string): void {

@@ -1,8 +1,9 @@
 /** Rebuilding the damaged index of a drive with one device. `npm run soak -- bits` tries many more pages. */
 import test, { type Assert } from 'brittle'
-import { existsSync, readdirSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, rmSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { Drive } from '../../lib/drive.js'
+import { connect } from '../../lib/store/index/connect.js'
 import { addNotes } from '../../lib/store/index/damage-notes.js'
 import { DamagedStore } from '../helpers/damaged-store.js'
 import { IS_LONG } from '../helpers/long.js'
@@ -116,4 +117,20 @@ test('an index that is gone is replaced only when the user asks for it', async (
   t.alike(indexDamage?.unrepaired, { hasPeers: true })
   t.ok(verdict!.text.includes('an unknown number of files'))
   t.absent(JSON.stringify(verdict).includes('No files yet'))
+})
+
+test('an index that was cut short is rebuilt, whether or not its WAL has frames', async (t) => {
+  const { dir } = await DamagedStore.create(scratchDir(t), { files: 60 })
+  const sql = connect(join(dir, 'index.db'))
+  sql.exec('UPDATE inode SET mtime = mtime + 1')
+  const copies = [scratchDir(t), scratchDir(t)]
+  for (const copy of copies) cpSync(dir, copy, { recursive: true })
+  sql.close()
+  truncateSync(join(copies[0], 'index.db-wal'))
+  for (const copy of copies) {
+    truncateSync(join(copy, 'index.db'), 8)
+    addNotes(join(copy, 'index.db'), 'asked')
+    await (await Drive.open(copy)).close()
+    t.ok(existsSync(join(copy, 'damaged.db')))
+  }
 })
