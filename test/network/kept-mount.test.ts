@@ -33,6 +33,8 @@ test("the kernel's caches are true after a kill that has lost their invalidation
     p.do(`[text(name) if path.exists(name) else None for name in ${JSON.stringify(names)}] + sorted(listdir('.'))`)
   // A repeated notification would drop the listing that the kernel is about to cache.
   a.inject('notifications')
+  // After an uncached listing, the kernel asks for the folder's times again, and a new mtime would drop the listing.
+  await look()
   const before = await look()
   for (const name of ['changed', 'created', 'next']) await save(b.path(name), 'newer')
   await fs.appendFile(b.path('grown'), ' bert')
