@@ -8,6 +8,7 @@ import type { NameFinder } from '../../lib/vfs/name-finder.js'
 import { entriesOf, keyOf, type Entry, type NameEvent, type Subject } from '../../lib/vfs/tree-events.js'
 import type { Notifier } from '../operations.js'
 import type { Pending } from './event-queue.js'
+import { KnownWatches } from './known-watches.js'
 import type { CallKind, ReplayCall, Replayer, Route, Shown } from './replay.js'
 import type { KnownNodes, Routes } from './routes.js'
 
@@ -28,13 +29,17 @@ export interface EventCallsHost {
   readonly replayer: Replayer
   /** Once the mount has ended, the tree may be closed too. */
   isClosed(): boolean
+  /** Raises IN_ATTRIB for the inode in place of an event that was dropped. */
+  summarize(ino: number): void
 }
 
 export class EventCalls {
   readonly #host: EventCallsHost
+  readonly #watches: KnownWatches
 
   constructor(host: EventCallsHost) {
     this.#host = host
+    this.#watches = new KnownWatches(host.replayer)
   }
 
   async raise(pending: Pending): Promise<void> {
@@ -56,6 +61,7 @@ export class EventCalls {
       const call = isDir && made() !== undefined ? plain() : undefined
       return call && { ...call, made }
     }
+    if (isDir && (await this.#withoutDetaching(kind, at, absent))) return
     if (!(await this.#call(real))) await this.#call(plain)
     if (kind === 'mknod' && changes?.has('modified')) await this.#call(() => this.#plain('modify', at))
   }
@@ -66,8 +72,32 @@ export class EventCalls {
     if (isDir) await this.#vanished(ino, at.dir)
     const real = (): ReplayCall | undefined =>
       routes.isGone(ino) ? this.#plain('unlink', at, routes.ifGone(ino)) : undefined
-    if (!isDir && (await this.#call(real))) return
+    if (await (isDir ? this.#withoutDetaching('rmdir', at, placeholderOf(true)) : this.#call(real))) return
     await this.#call(() => this.#plain(isDir ? 'rmdir' : 'unlink', at, placeholderOf(isDir)))
+  }
+
+  /**
+   * A call that makes or removes a name briefly detaches the directory that has it, and getcwd(3) fails below that.
+   * Makes the call only if the kernel holds no such directory. Returns false if a watcher needs it all the same.
+   */
+  async #withoutDetaching(kind: CallKind, at: Entry, show: () => Shown | undefined): Promise<boolean> {
+    const isValid = (): boolean => this.#heldDirectory(at) === undefined
+    const plan = (): ReplayCall | undefined => {
+      const call = isValid() ? this.#plain(kind, at, () => this.#heldDirectory(at) ?? show()) : undefined
+      return call && { ...call, isValid }
+    }
+    if (await this.#call(plan)) return true
+    if (isValid()) return false
+    const watch = await this.#watches.of(this.#host.nodes.nodeOf(at.dir))
+    if (watch === 'unknown') this.#host.summarize(at.dir)
+    return watch !== 'watched'
+  }
+
+  /** The node of the directory that has a name, if the kernel holds it. */
+  #heldDirectory(entry: Entry): number | undefined {
+    const { tree, nodes } = this.#host
+    const ino = nodes.shownAt(entry)
+    return ino !== 0 && nodes.knows(ino) && tree.get(ino)?.isDir ? nodes.nodeOf(ino) : undefined
   }
 
   async #moved(event: Extract<NameEvent, { type: 'moved' }>): Promise<void> {
@@ -138,11 +168,7 @@ export class EventCalls {
 
   /** A call may have detached the real directory of that name, and getcwd(3) fails below it until it is looked up. */
   async #restore(entry: Entry): Promise<void> {
-    const { tree, nodes } = this.#host
-    await this.#call(() => {
-      const ino = nodes.shownAt(entry)
-      return ino !== 0 && nodes.knows(ino) && tree.get(ino)?.isDir ? this.#plain('look', entry) : undefined
-    })
+    await this.#call(() => (this.#heldDirectory(entry) === undefined ? undefined : this.#plain('look', entry)))
   }
 
   #isHeldAt(ino: number, at: Entry): boolean {
@@ -163,6 +189,8 @@ export class EventCalls {
       if (!call) return false
       const outcome = await replayer.replay(call, (node) => nodes.hold(node))
       if (outcome.state !== 'cached') return outcome.state === 'done'
+      // Dropping the name would detach a directory for a call that is no longer wanted.
+      if (call.isValid?.() === false) return false
       notifier.invalEntry(outcome.entry.dir, outcome.entry.name)
       await notifier.drained()
     }

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { within } from '../../lib/util/wait.js'
 import type { Notifier } from '../operations.js'
 import type { EventQueue, Pending } from './event-queue.js'
+import { MAX_SCAN_MS } from './known-watches.js'
 import type { Replayer, WatchScan } from './replay.js'
 import type { KnownNodes } from './routes.js'
 
@@ -21,7 +22,6 @@ const CALM_MS = 1000
 const HOLD_MS = 500
 /** After a scan that saved little, the next waits for this many times its cost in events. */
 const BACKOFF = 20
-const MAX_SCAN_MS = 3000
 
 /** The inodes whose watchers get an event: the directories that it happens in, and the inodes that it is about. */
 export interface Concerned {

@@ -44,14 +44,15 @@ export class MountEvents {
     const finder = (this.#finder = new NameFinder(tree))
     const routes = (this.#routes = new Routes(tree, nodes, finder))
     const isClosed = (): boolean => this.#isClosed
-    this.#calls = new EventCalls({ tree, nodes, finder, routes, notifier, replayer, isClosed })
+    const summarize = (ino: number): void => void this.#summarized.add(ino)
+    this.#calls = new EventCalls({ tree, nodes, finder, routes, notifier, replayer, isClosed, summarize })
     this.#floods = new FloodFilter({
       queue: this.#queue,
       notifier,
       replayer,
       nodes,
       concerned: ({ ino, event, replaced }) => this.#concerned(event ?? { type: 'modified', ino, replaced }),
-      summarize: (ino) => this.#summarized.add(ino),
+      summarize,
       isClosed,
     })
   }
