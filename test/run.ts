@@ -32,8 +32,8 @@ import { compareTimes, recordTimes, type Time } from './times.js'
 
 const FLAG = { type: 'boolean' } as const
 const MINUTE_MS = 60_000
-/** A file that does more with LONG takes so many times as long. */
-const LONG_TIMES = 4
+/** With LONG, a file may take this many times as long before it counts as hung. Some run fifty times as many seeds. */
+const LONG_TIMES = 12
 const MAX_LOAD = availableParallelism()
 /** However many processors there are: a file of network has up to six daemons. */
 const MAX_FILES = 8
