@@ -360,7 +360,8 @@ export class Files {
     file.inode = to
     // Handles go on counting. If the other inode was ever rewritten, it may have other content.
     to.rewrites = from.rewrites + Math.min(1, to.rewrites)
-    if (!from.pending) return
+    const { pending } = from
+    if (!pending) return
     from.pending = null
     this.#begin(file)
     // The tree lacks what was written so far.
@@ -370,13 +371,8 @@ export class Files {
     to.mtimeNs = from.mtimeNs
     to.ctime = from.ctime
     to.ctimeNs = from.ctimeNs
-  }
-
-  /** As `renumbered`, where the first inode lives on: it shows what the tree has. The second one must not be open. */
-  move(from: Inode, to: Inode): void {
-    const { pending } = from
-    this.renumbered(from.ino, to)
-    if (pending) Object.assign(from, pending, { unflushed: null })
+    // The first inode may live on, or come back in a merge, so it must show what the tree has.
+    Object.assign(from, pending, { unflushed: null })
   }
 
   // --- flushing -----------------------------------------------------------

@@ -52,7 +52,7 @@ export class UnsentWrites {
     // Another device may get the lock of a locked file.
     const version = this.#locked.includes(inode.ino) ? undefined : inode.version
     const kept = { ...placeOf(tree, inode), clone: clone.ino, version }
-    files.move(inode, clone)
+    files.renumbered(inode.ino, clone)
     // A handle keeps the clone until it is listed.
     files.open(clone, false)
     await files.flush(file)

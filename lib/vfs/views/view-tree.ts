@@ -147,7 +147,7 @@ export class ViewTree {
       files,
       replica: { tree },
     } = this.#host
-    files.move(from, to)
+    files.renumbered(from.ino, to)
     this.nodes.swap(from.ino, to.ino)
     for (const { ino } of [from, to]) tree.rows.contentChanges(ino)
   }
