@@ -5,7 +5,7 @@
  */
 import { foldersUpFrom, isGitDirectory } from '../git/directories.js'
 import { Places } from '../offline-work/places.js'
-import { JOURNALS, SHARED_MEMORY, withSuffix, type Suffix } from '../tree/companions.js'
+import { JOURNALS, SHARED_MEMORY, splitSuffix, withSuffix, type Suffix } from '../tree/companions.js'
 import { authorOf, ROOT_INO, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
 import { readingBits } from '../tree/permissions.js'
 import { ROTATION_SUFFIX } from '../tree/merge/saves.js'
@@ -112,9 +112,9 @@ export class Contests {
       for (const { ino } of files.values()) this.ours.add(ino)
       this.copies.push({ files, from, beside: undefined, theirs: undefined, strays: [] })
     }
-    for (const [ino, { isNamed, isCreated, chosenOver }] of changes.touched) {
+    for (const [ino, { isNamed, isCreated, chosenOver, origin }] of changes.touched) {
       const [was, now] = [this.#linked(ino), old.now(ino)]
-      const contested = now && isNamed && !now.isDir ? this.#contestedFiles(was, now) : []
+      const contested = now && isNamed && !now.isDir ? this.#contestedFiles(was, now, origin) : []
       // A move that does not apply replaces nothing.
       const names = contested.length > 0 ? namesOf(old.tree, was) : []
       this.#keep([...contested, ...names.flatMap((name) => this.#removed.get(keyOf(name)) ?? [])])
@@ -192,11 +192,13 @@ export class Contests {
   }
 
   /** The same for any other inode. Returns all files of a database. */
-  #contestedFiles(was: Inode | undefined, now: Inode): Inode[] {
+  #contestedFiles(was: Inode | undefined, now: Inode, origin: Place | undefined): Inode[] {
     const { old, now: tree, places, wasSeen } = this.#host
     const [place] = places.of(now.ino)
     // A finished journal goes wherever others have moved it: it would undo later changes of its database.
-    if (!was && !tree.companions.isOrdinary(now, place.parent, place.name)) return wasSeen(now.version) ? [] : [now]
+    const wasJournal = !origin || splitSuffix(origin.name).suffix !== ''
+    if (!was && wasJournal && !tree.companions.isOrdinary(now, place.parent, place.name))
+      return wasSeen(now.version) ? [] : [now]
     const isRotated = now.flags & WAS_APPENDED_TO && namesOf(old.tree, was).some((to) => isRotation(place, to))
     const hasNoNews = isRotated || (was && old.isEqual(was, now))
     const files = now.isFile ? [...unitAt(tree, place).values()] : [now]
@@ -246,7 +248,9 @@ export class Contests {
     const rivals = membersOf(tree, dir, from.name)
     const original = old.now(main.ino) ? undefined : this.#originalOf(main, from, rivals.has(''))
     const own = original ?? old.now(main.ino)
-    const ownPlace = own && places.of(own.ino)[0]
+    const ownPlaces = own ? places.of(own.ino) : []
+    const isVisible = ({ parent }: Place): boolean => this.#cans.now.foldersInTrash(parent).length === 0
+    const ownPlace = ownPlaces.find(isVisible) ?? ownPlaces.at(0)
     const moved = ownPlace ? membersOf(tree, tree.get(ownPlace.parent), ownPlace.name) : rivals
     const rival = rivals.get('')
     const isInOtherFolder = dir?.ino !== directoryNow(from.parent)?.ino

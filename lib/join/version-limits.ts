@@ -66,10 +66,17 @@ export class VersionLimits {
     for (const file of theirs.filter(({ nlink }) => nlink > 0)) {
       // A change of the file itself is reapplied as it is.
       const isItself = file === theirs[0] && file.ino === old.number(last.ino)
+      // A version that this device has moved away or removed, and that the others have not touched, ends up as it is here.
+      if (file === theirs[0] && !isItself && limits.length === 0 && this.#isUntouched(file)) continue
       const all = [...limits, ...(!isItself && (hasNewClasses || restricts(ours)) ? [ours] : [])]
       const closed = all.reduce((bits, limit) => bits | closedBy(permissionsOf(now, file), limit), 0)
       if (closed !== 0) this.closings.push([file, closed])
     }
+  }
+
+  #isUntouched(file: Inode): boolean {
+    const { now, wasSeen } = this.#host
+    return wasSeen(file.version) && namesOf(now, file).every(({ op }) => wasSeen(op))
   }
 
   /** The same inode in the present tree. The history may keep it after its removal. */

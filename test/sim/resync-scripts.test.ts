@@ -143,6 +143,23 @@ for (const part of range(IS_LONG ? PARTS : 1))
       PAIRS.filter((_, i) => i % PARTS === part),
     ))
 
+test('a restriction of a new file does not concern the untouched one that had its name', (t) =>
+  checkCases(t, [
+    ['', '', 'mv d/f e/f, create d/f, write d/f T, chmod d/f 0o600'],
+    ['', '', 'create d/tmp, write d/tmp T, mv d/tmp d/f, chmod d/f 0o600'],
+    ['', 'mv d/f d/f-wal', 'rm d/f'],
+    ['', 'write d/f T', 'mv d/f e/f'],
+  ]))
+
+test('a copy goes beside a hard link that is not in a trash', (t) =>
+  checkCases(t, [
+    [
+      '',
+      'ln d/f g, mkdir .trash, mv d .trash/d',
+      'mv d/f f~, create d/f, write d/f T, chmod d/f 0o600, rm d/f, forget, create d/f, write d/f T',
+    ],
+  ]))
+
 test('the folder of a hard link that was removed has no effect on the permissions of the file', (t) =>
   checkCases(t, [
     ['', '', 'write d/f T, ln d/f p/f, rm p/f'],
