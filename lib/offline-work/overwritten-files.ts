@@ -86,8 +86,8 @@ function separate(scene: Scene, clash: Clash): void {
   const attributes = { uid, left: byWriter.length > 0 ? [PRIVATE_FOLDER] : [] }
   if (places.at(move.gained)?.inode === file) vacate(scene, clash)
   const filed = { ...joined([former, ...lines]), mtime: write.mtime, version: write.base }
-  edits.copyVersion(file, filed, freeName(scene, move.gained, file), attributes)
-  if (lines.length > 0 && file.nlink > 0 && !scene.isBeingWritten(file.ino)) edits.write(file, written)
+  const isFiled = edits.copyVersion(file, filed, freeName(scene, move.gained, file), attributes)
+  if (isFiled && lines.length > 0 && file.nlink > 0 && !scene.isBeingWritten(file.ino)) edits.write(file, written)
   if (file.nlink > 0 && ops.attributesBeside(file.ino, write.id).length > 0) edits.keepPrivate(file, [PRIVATE_FOLDER])
 }
 

@@ -58,17 +58,21 @@ export class TreeEdits {
     this.#credit(made, to, restoredAuthorOf(this.#tree, file) ?? this.#authorOf(file.version || file.ino))
   }
 
-  /** Recreates an earlier version of a file as a document of its own, which later changes to the file do not withdraw. */
+  /**
+   * Recreates an earlier version of a file as a document of its own, which later changes to the file do not withdraw.
+   * Returns false if that is refused.
+   */
   copyVersion(
     file: Inode,
     version: Omit<Content, 'chunk'> & { version: number },
     to: Name,
     attributes: Pick<Original, 'uid' | 'left'>,
-  ): void {
+  ): boolean {
     this.#host.reserve()
     const original = { ...originalOf(this.#tree, file, []), ...attributes, mtime: version.mtime, linkKey: undefined }
     const made = this.#writer.copy(original, this.#placeOf(to), { ...version, chunk: chunksIn(this.#tree) })
     this.#credit(made, to, this.#authorOf(version.version || file.ino))
+    return typeof made === 'number'
   }
 
   /** Replaces the contents of a file by some of its own extents. */
