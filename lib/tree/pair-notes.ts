@@ -114,9 +114,11 @@ export class PairNotes {
     if (op.facts?.reason === 'journal') return []
     const isMoved = op.type === 'rename' && (op.ino === file.ino || op.exchange)
     if (splitJournal(place.name) ?? splitJournal(plainName(place.name))) return isMoved ? this.#moved(file) : []
+    // A database that has another name lives on there, and only a journal with another name can have gone along.
+    const isLeft = (journal: Inode): boolean => isMoved || (file.nlink > 1 && journal.nlink === 1)
     return (this.#isRecorded(file) ? this.#journalsAt(place, file) : [])
       .filter((journal) => pairs.verdict(file, journal) === 'paired')
-      .map((journal) => ({ ...pairOf(journal, file), parting: isMoved ? 'moved' : 'removed' }))
+      .map((journal) => ({ ...pairOf(journal, file), parting: isLeft(journal) ? 'moved' : 'removed' }))
   }
 
   #moved(journal: Source): Pair[] {

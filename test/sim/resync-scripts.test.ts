@@ -168,6 +168,12 @@ test('the folder of a hard link that was removed has no effect on the permission
     ['', 'mv d/f e/f', 'mv d/f f'],
   ]))
 
+test('a new file can take the name of a database that was moved with ln and rm, and has left its journal', (t) =>
+  checkCases(t, [
+    ['create d/f-wal, write d/f-wal T', '', 'ln d/f e/f, rm d/f, forget, create d/f, write d/f T'],
+    ['', 'mv d/f e/f', 'mv d/f f'],
+  ]))
+
 for (const batch of range(IS_LONG ? 10 : 1))
   test(`random scripts, batch ${batch + 1}`, (t) =>
     checkCases(
