@@ -8,7 +8,9 @@ import { openKeyFile, sealOf } from '../../lib/keys/keyfile.js'
 import { recoveryKeysAmong } from '../../lib/membership/recovery-keys.js'
 import { isStoreInFstab } from '../../lib/service/systemd/autostart.js'
 import { Desktop } from '../helpers/keyring.js'
+import { longTest } from '../helpers/long-test.js'
 import { NO_BUS } from '../helpers/no-session.js'
+import { releasedDfs } from '../helpers/released.js'
 import { must, REPOSITORY } from '../helpers/run.js'
 import { codeOf, scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
@@ -65,6 +67,35 @@ test('an existing store moves only on request, after a check, and to a keyring t
   await desktop.ok(['passphrase', '--remove'])
   const { version, ...rest } = JSON.parse(readFileSync(join(desktop.store, 'keys'), 'utf8')) as { version: number }
   t.alike([version, Object.keys(rest)], [4, ['format', 'incarnation', 'secrets', 'checksum']])
+})
+
+/** Creates a store with release 1.2, and returns the key of its drive. */
+async function createWithRelease(t: Assert, desktop: Desktop, ...options: string[]): Promise<string> {
+  const program = await releasedDfs(t)
+  const release = (...args: string[]) => must(process.execPath, [program, ...args, ...options], { env: desktop.env })
+  await release('create')
+  await release('mkdir', '/older')
+  return release('key')
+}
+
+longTest('the steps in the changelog seal a store of release 1.2', async (t) => {
+  const desktop = await Desktop.start(t, { asRoot: true })
+  const key = await createWithRelease(t, desktop)
+  await desktop.ok(['key', '--check'], { input: key })
+  await desktop.ok(['passphrase', '--keyring'])
+  t.absent(hasPlainKey(desktop.store))
+  t.ok((await desktop.ok(['ls'])).includes('older'))
+})
+
+longTest('the key replaces a passphrase of release 1.2 once the store has been opened with it', async (t) => {
+  const desktop = await Desktop.start(t, { asRoot: true })
+  const file = join(desktop.home, 'passphrase')
+  writeFileSync(file, 'correct horse\n', { mode: 0o600 })
+  const key = await createWithRelease(t, desktop, '--passphrase-file', file)
+  const withKey = () => desktop.dfs(['ls', '--passphrase-file', '-'], { input: key })
+  t.is((await withKey()).code, 6)
+  await desktop.ok(['ls', '--passphrase-file', file])
+  t.ok((await withKey()).stdout.includes('older'))
 })
 
 test('dfs does not seal for root by itself', { skip: process.geteuid!() !== 0 }, async (t) => {

@@ -126,10 +126,11 @@ await step('the parts that are loaded on demand are complete', async (t) => {
   await system.must('root', `${dfs} stop`)
   const manifest = JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8')) as Record<string, object>
   const names = Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies })
+  // The root modules of these packages throw.
+  const submodules: Record<string, string> = { '@noble/curves': '/ed25519.js', '@exodus/bytes': '/encoding-lite.js' }
   const imports = names
     .filter((name) => name !== 'fuse-native')
-    // The root module of @noble/curves throws.
-    .map((name) => `await import('${name === '@noble/curves' ? `${name}/ed25519.js` : name}')`)
+    .map((name) => `await import('${name}${submodules[name] ?? ''}')`)
   await system.must('root', `cd /usr/lib/dfs; ${node} "await import('reflect-metadata'); ${imports.join(';')}"`)
 })
 

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { closeMembers, Member, removeAll, type MemberOptions } from '../helpers/member.js'
-import { linkModules } from '../helpers/modules.js'
+import { linkModules, RELEASED_MODULES } from '../helpers/modules.js'
 import { dfs } from '../helpers/mount.js'
 import { freePort } from '../helpers/ports.js'
 import { fixtureOf, LAST_RELEASE } from '../helpers/released.js'
@@ -183,7 +183,7 @@ runAlone(join(tmpdir(), 'dfs-upgrade-'), async (parent) => {
   assert.ok(drives.length > 0, '--only takes causal or raft')
   assert.ok(Number.isInteger(seeds + from) && seeds > 0 && from > 0, '--seeds and --from take positive integers')
   await must('tar', ['-xJf', fixtureOf(LAST_RELEASE, 'dfs.tar.xz'), '-C', parent])
-  linkModules(parent)
+  linkModules(parent, RELEASED_MODULES)
   for (let seed = from; seed < from + seeds; seed++) {
     for (const [order, { names, upgrade }] of drives) {
       const dir = join(parent, 'devices')
