@@ -18,13 +18,15 @@ import { REFUSED_AFTER_MS } from '../order/quorum/proposer.js'
 import { SessionWatch } from '../order/quorum/session-watch.js'
 import type { LockRequest, MountLocks } from '../vfs/locks/mount-locks.js'
 import type { Watchers } from '../vfs/watchers.js'
-import { within } from '../util/wait.js'
+import { delay, within } from '../util/wait.js'
 import type { Quorum } from './quorum.js'
 
 /** Longest wait for kernel cache invalidation, which normally takes a few milliseconds. */
 const TOLD_MS = 10_000
 /** How long closing a drive waits for its locks to be released. After that, other devices detect the dead session. */
 const END_MS = 2000
+/** Delay before repeating the heartbeat that precedes a lock. */
+const BEAT_AGAIN_MS = 100
 
 /**
  * Locks delay the rollover of a session until it has these multiples of the usual numbers of ops or inodes. Strong order
@@ -129,7 +131,7 @@ export class FileLocks implements MountLocks {
       })
     })
     // The heartbeat may take longer than the request is allowed to wait.
-    await Promise.race([granted, this.#watch.begin().catch(() => this.#answer(ask, 'ENOLCK'))])
+    await Promise.race([granted, this.#beatFor(ask)])
     if (this.#asks.has(ask)) {
       isSubmitted = true
       this.#owners.add(keyOf(request))
@@ -174,6 +176,20 @@ export class FileLocks implements MountLocks {
     }
     for (const ask of [...this.#asks.keys()]) this.#answer(ask, 'ENOLCK')
     await this.#watch.close()
+  }
+
+  /** An election or a switch to another voter loses a heartbeat, so it is repeated for as long as a change would wait. */
+  async #beatFor(ask: number): Promise<void> {
+    const { timers } = this.#p
+    const endMs = timers.nowMs() + REFUSED_AFTER_MS
+    while (this.#asks.has(ask)) {
+      try {
+        return await this.#watch.begin()
+      } catch {
+        if (timers.nowMs() >= endMs) return this.#answer(ask, 'ENOLCK')
+        await delay(timers, BEAT_AGAIN_MS)
+      }
+    }
   }
 
   /** Ends the session before its counters run out. Its locks end with it, so this waits for a moment without any. */

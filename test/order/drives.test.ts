@@ -112,6 +112,18 @@ test('a signal ends the wait for a lock, also before the request has been sent',
   t.is(await b.order.strictLocks!.lock(request, 'write', true, (stop) => queueMicrotask(stop)), 'EINTR')
 })
 
+test('a lock outlasts a brief loss of the quorum, as in an election, but not a long one', async (t) => {
+  const quorum = new TestQuorum()
+  const [a, b] = (await orderedDrives(t, 2, quorum)) as [Drive, Drive]
+  const request = { ino: a.rootIno, owner: '01'.repeat(8), isFlock: true, start: 0, end: Infinity, pid: 1 }
+  for (const member of quorum.members) member.isCut = true
+  const outcomes = [a, b].map((drive) => drive.order.strictLocks!.lock(request, 'read', false))
+  await sleep(200)
+  const [first] = quorum.members
+  first.isCut = false
+  t.alike(await Promise.all(outcomes), ['', 'ENOLCK'])
+})
+
 test('a wait for a lock ends without a majority, and leaves neither a lock nor a blocked file', async (t) => {
   const quorum = new TestQuorum()
   const [a, b] = (await orderedDrives(t, 2, quorum)) as [Drive, Drive]

@@ -34,6 +34,7 @@ class Device {
   member: Member
   steps = 0
   #isWriting = false
+  #isUpgraded = false
   #work = Promise.resolve()
 
   constructor(
@@ -63,6 +64,7 @@ class Device {
     assert.equal(code, 0, `${this.name}: dfs stop: ${stderr}`)
     await rmdir(this.member.dir)
     this.member = new Member(this.name, this.parent, { port: this.port })
+    this.#isUpgraded = true
   }
 
   startWriting(): void {
@@ -84,7 +86,13 @@ class Device {
   }
 
   async #write(): Promise<void> {
-    while (this.#isWriting) await this.shell(STEP, this.name, String(++this.steps))
+    while (this.#isWriting)
+      await this.shell(STEP, this.name, String(++this.steps)).catch((cause: unknown) => {
+        const release = this.#isUpgraded ? 'this build' : 'the last release'
+        throw new Error(`${this.name}, step ${this.steps}, with ${release}:\n${this.member.log.slice(-2000)}`, {
+          cause,
+        })
+      })
   }
 }
 
