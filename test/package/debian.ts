@@ -155,8 +155,8 @@ await step('mounted drives and their daemons survive an upgrade', async (t) => {
   await until('the new file on the second device', () => succeeds(USER, 'cmp /srv/second drive/second'))
   t.is(await daemonPids(), before)
 
-  t.ok((await warnings(SERVICE)).includes('service restart'), 'dfs status says that a restart is due')
-  await system.must('root', `${SERVICE} service restart; cmp /srv/second /mnt/service/second`)
+  t.ok((await warnings(SERVICE)).includes('dfs restart'), 'dfs status says that a restart is due')
+  await system.must('root', `exec 3< /mnt/service/second; ${SERVICE} restart; cmp /srv/second - <&3`)
   t.is(await warnings(SERVICE), '')
 })
 
