@@ -13,6 +13,7 @@ import { folderName, listingByNames, TreeUnits } from '../tree/tree-units.js'
 import { GuardedTable } from '../vfs/views/guarded-table.js'
 import { displacedDatabases } from './displaced-databases.js'
 import { hasUnseenChanges, namesBelow, type DivergedFoldersHost } from './diverged-folders.js'
+import { earlierCopyWith } from './former-journals.js'
 import { fileAt, mainName, membersOf, unitAt, type Members } from './members.js'
 import { namesOf, type ReappliedNames } from './reapply-names.js'
 import type { Place } from './unshared-changes.js'
@@ -197,8 +198,10 @@ export class Contests {
     const [place] = places.of(now.ino)
     // A finished journal goes wherever others have moved it: it would undo later changes of its database.
     const wasJournal = !origin || splitSuffix(origin.name).suffix !== ''
-    if (!was && wasJournal && !tree.companions.isOrdinary(now, place.parent, place.name))
-      return wasSeen(now.version) ? [] : [now]
+    if (!was && wasJournal && !tree.companions.isOrdinary(now, place.parent, place.name)) {
+      const copy = earlierCopyWith(old, tree, now)
+      return !wasSeen(now.version) || (copy && this.#isNamedThere(copy)) ? [now] : []
+    }
     const isRotated = now.flags & WAS_APPENDED_TO && namesOf(old.tree, was).some((to) => isRotation(place, to))
     const hasNoNews = isRotated || (was && old.isEqual(was, now))
     const files = now.isFile ? [...unitAt(tree, place).values()] : [now]

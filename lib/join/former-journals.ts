@@ -19,3 +19,15 @@ export function hasEndedTransaction(old: FormerIndex, was: Inode, tree: Tree, no
   const isPending = tree.rows.pairs.latestOf(now) !== undefined
   return isPending && old.tree.rows.pairs.journalsOf(was).length === 0 && old.isEqual(was, now)
 }
+
+/**
+ * The others' conflict copy of an earlier state of the database whose `journal` this device has finished, if they have one.
+ * It may be from the middle of a checkpoint or a commit, and is then only consistent with the journal.
+ */
+export function earlierCopyWith(old: FormerIndex, tree: Tree, journal: Inode): Inode | undefined {
+  const databases = tree.rows.pairs.of(journal.version).map(({ database }) => database)
+  const copy = databases[0] && tree.rows.pairs.holderOf(databases[0])
+  if (!copy || old.former(copy.ino)) return undefined
+  const own = databases.flatMap((database) => (database && old.former(database.ino)) ?? [])
+  return own.some((was) => old.isEqual(was, copy)) ? undefined : copy
+}

@@ -265,3 +265,21 @@ test('a resync keeps two checkpoints of other devices with their own logs', asyn
   await resync(bob, ada, meet)
   t.alike(await versionsOn(bob), ['cyd with cyd', 'dan with dan', 'nobody with nobody'])
 })
+
+test('a resync removes a finished log from a conflict copy only if that copy has all of its checkpoint', async (t) => {
+  for (const isHalfway of [true, false]) {
+    const { devices, meet, wait, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+    const [ada, bob, cyd] = devices
+    for (const suffix of ['-wal', ''] as const) await writeAlone(bob, suffix)
+    await writeAlone(ada, '')
+    await meet(bob, cyd)
+    await meet(ada, cyd)
+    ada.s.replica.roster.setAside(bob.publicKey)
+    await wait(2 * FINAL_MS)
+    t.alike(await versionsOn(ada), ['ada with nobody', 'bob with bob'])
+    if (isHalfway) await copyIn(bob, MAIN)
+    await run(bob, (process) => process.unlink(LOG))
+    await resync(bob, ada, meet)
+    t.alike(await versionsOn(ada), ['ada with nobody', ...(isHalfway ? ['bob with bob'] : []), 'bob with nobody'])
+  }
+})
