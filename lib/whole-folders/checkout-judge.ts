@@ -157,15 +157,17 @@ export class CheckoutJudge implements MergeFollower {
       .catch(() => {})
       .then(() => {
         this.#running = undefined
-        if (this.#mayWork && !this.#alarm.isSet && (this.#hasHidden || this.#ownVersions().length > 0))
+        const versions = this.#mayWork ? this.#ownVersions() : []
+        // A version that has been deleted or listed must not hold finality back.
+        for (const ino of this.#due.keys()) if (!versions.some(({ inode }) => inode.ino === ino)) this.#due.delete(ino)
+        if (!this.#alarm.isSet && (this.#hasHidden || versions.length > 0))
           this.#alarm.after(this.#backoff.next(), () => void this.#run())
       }))
   }
 
   async #judgeAll(): Promise<void> {
-    const versions = this.#mayWork ? this.#ownVersions() : []
-    for (const ino of this.#due.keys()) if (!versions.some(({ inode }) => inode.ino === ino)) this.#due.delete(ino)
     if (!this.#mayWork || tidyingOf(this.#host) !== 'now') return
+    const versions = this.#ownVersions()
     for (const inode of this.#orphans()) await this.#delete({ inode }).catch(unlessRefused)
     for (const version of versions) {
       const merges = this.#merges

@@ -1,6 +1,7 @@
 /** Full devices that only ever meet a storage device (docs/internals/simulation.md). More: npm run sim -- --shifts. */
 import test from 'brittle'
 import { IS_LONG } from '../helpers/long.js'
+import { longTest } from '../helpers/long-test.js'
 import { runShifts, VARIANTS } from './devices/shifts.js'
 
 const SEEDS = VARIANTS.length * (IS_LONG ? 20 : 1)
@@ -12,4 +13,9 @@ test(`seeds 1 to ${SEEDS}: devices that work in shifts end with one tree and all
     if (!counts['asked for a full device']) resyncs += counts['begun anew'] ?? 0
   }
   t.ok(resyncs > 0, `the storage device served ${resyncs} resyncs`)
+})
+
+longTest('a version of a checkout that is deleted while it is due no longer holds finality back', async (t) => {
+  const { counts } = await runShifts(94014, { isStatusWatched: true })
+  t.ok(counts['conflict branch'] > 0)
 })
