@@ -3,6 +3,7 @@ import test from 'brittle'
 import { IS_LONG } from '../helpers/long.js'
 import { longTest } from '../helpers/long-test.js'
 import { runShifts, VARIANTS } from './devices/shifts.js'
+import { variationOf } from './devices/variation.js'
 
 const SEEDS = VARIANTS.length * (IS_LONG ? 20 : 1)
 
@@ -16,6 +17,6 @@ test(`seeds 1 to ${SEEDS}: devices that work in shifts end with one tree and all
 })
 
 longTest('a version of a checkout that is deleted while it is due no longer holds finality back', async (t) => {
-  const { counts } = await runShifts(94014, { isStatusWatched: true })
+  const { counts } = await runShifts(94014, { ...variationOf({}), isStatusWatched: true })
   t.ok(counts['conflict branch'] > 0)
 })
