@@ -87,11 +87,9 @@ class Device {
 
   async #write(): Promise<void> {
     while (this.#isWriting)
-      await this.shell(STEP, this.name, String(++this.steps)).catch((cause: unknown) => {
+      await this.shell(STEP, this.name, String(++this.steps)).catch((error: Error) => {
         const release = this.#isUpgraded ? 'this build' : 'the last release'
-        throw new Error(`${this.name}, step ${this.steps}, with ${release}:\n${this.member.log.slice(-2000)}`, {
-          cause,
-        })
+        throw new Error(`${this.name}, step ${this.steps}, with ${release}: ${error.message}\n${this.member.log}`)
       })
   }
 }
@@ -200,6 +198,9 @@ runAlone(join(tmpdir(), 'dfs-upgrade-'), async (parent) => {
       if (order === 'raft') await devices[0].member.dfs('quorum', ...names)
       const inOrder = [...ORDERS[seed % ORDERS.length]].map((index) => devices[Number(index)])
       console.log(`seed ${seed}, ${order}: upgrading ${inOrder.map(({ name }) => name).join(', ')}`)
+      // Release 1.2 refuses the first lock of a device that is switching to another voter.
+      for (const device of order === 'raft' ? devices : [])
+        await until('locks work', () => device.shell('flock -n log echo done'))
       for (const device of devices) device.startWriting()
       await writePhase(devices)
       await upgrade(devices, inOrder)
