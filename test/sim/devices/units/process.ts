@@ -117,7 +117,7 @@ export class Process {
     const entries = new Map<string, boolean>()
     const add = (name: Buffer, _ino: number, mode: number): boolean =>
       Boolean(entries.set(name.toString(), (mode & S_IFMT) === S_IFDIR))
-    await this.#call(() => this.#fs.readdir(ino, 2, { plus: false, add }))
+    await this.#call(() => this.#fs.readdir(this.#fs.directoryOf(ino), 2, { plus: false, add }))
     const files: string[] = []
     for (const [name, isDir] of entries)
       files.push(...(isDir ? await this.filesBelow(`${path}/${name}`) : [`${path}/${name}`]))
@@ -213,7 +213,9 @@ export class Process {
 
   async #place(path: string): Promise<[dir: number, name: Buffer]> {
     const slash = path.lastIndexOf('/')
-    return [slash < 0 ? ROOT_INO : (await this.#find(path.slice(0, slash))).ino, Buffer.from(path.slice(slash + 1))]
+    const node = slash < 0 ? ROOT_INO : (await this.#find(path.slice(0, slash))).ino
+    // As in mount/router.ts: a saved version of a whole folder has taken over the nodes of its directories.
+    return [this.#fs.directoryOf(node), Buffer.from(path.slice(slash + 1))]
   }
 
   async #find(path: string): Promise<Attr> {
