@@ -34,6 +34,11 @@ function isForVersion(op: RenameOp): boolean {
   return op.facts?.reason === 'folder-version'
 }
 
+/** Whether an op makes way for a version of the folder that its device has saved. */
+export function putsAside(op: Op, folder: Inode): boolean {
+  return op.type === 'rename' && op.ino === folder.ino && isForVersion(op) && isPutAside(op.newName)
+}
+
 /** Use it only while the tree does not change. */
 export class ArrivingChanges {
   /** The folders here with which a merge will unite those that the arriving ops create. */

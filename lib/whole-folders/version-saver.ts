@@ -31,7 +31,7 @@ import type { Warnings } from '../util/warnings.js'
 import type { FolderList } from '../vfs/folder-list.js'
 import { CheckoutSaver, type CheckoutSaverHost, type Switch } from './checkout-saver.js'
 import type { ClosedMixtures } from './closed-mixtures.js'
-import { ArrivingChanges, LogChanges } from './folder-changes.js'
+import { ArrivingChanges, LogChanges, putsAside } from './folder-changes.js'
 import { asideMixtureOf } from './folder-conflicts.js'
 import { openFilesIn } from './folder-views.js'
 import { followMove, saveVersion } from './save-version.js'
@@ -193,7 +193,9 @@ export class VersionSaver implements MergeGate, MergeFollower {
     for (const folder of new Set(entry.ops.flatMap((op) => arriving.foldersOf(op)))) {
       if (this.#isOutOfUse(folder)) continue
       const maySave = this.#mayWrite && folder.nlink > 0 && !this.#failed.has(folder.ino)
-      const isChanged = changersOf(folder.ino).some((inc) => this.#isOwn(inc)) || this.#isInUse(folder, folders)
+      const changers = changersOf(folder.ino)
+      const isLeaving = changers.length > 0 || entry.ops.some((op) => putsAside(op, folder))
+      const isChanged = changers.some((inc) => this.#isOwn(inc)) || this.#isInUse(folder, folders, isLeaving)
       if (maySave && (isChanged || this.#mustWaitFor(folder))) {
         this.#due.set(folder.ino, isChanged ? replica.log.deviceOf(entry.inc) : this.#due.get(folder.ino))
         isHeld = true
@@ -219,15 +221,19 @@ export class VersionSaver implements MergeGate, MergeFollower {
     )
   }
 
-  /** A program that holds a lock relies on the folder, even if it has not written anything yet. */
-  #isInUse(folder: Inode, folders: WholeFolders): boolean {
-    const { files, tree, posix } = this.#host
+  /**
+   * A program that holds a lock relies on the folder, even if it has not written anything yet. Any open file counts if the
+   * folder `isLeaving` its path in a conflict between other devices, unless it is a mixture already.
+   */
+  #isInUse(folder: Inode, folders: WholeFolders, isLeaving: boolean): boolean {
+    const { files, tree, posix, closedMixtures } = this.#host
+    const needsLock = !isLeaving || closedMixtures.has(folder)
     const minor = new MinorFiles(tree)
     const isWork = (file: Inode): boolean =>
       file.nlink > 0 && folders.around(file.ino)?.ino === folder.ino && !minor.roleOf(file)
     return (
       [...files.dirtyFiles()].some(({ inode }) => isWork(inode)) ||
-      openFilesIn(this.#host, folder).some((file) => posix.views.to.isLocked(file.ino) && isWork(file))
+      openFilesIn(this.#host, folder).some((file) => (!needsLock || posix.views.to.isLocked(file.ino)) && isWork(file))
     )
   }
 

@@ -30,9 +30,13 @@ interface DevicesWithDatabase {
   writeAlone: (device: SimDevice, suffix: '' | '-wal') => Promise<void>
 }
 
-/** Connected devices that have a database. */
-export async function devicesWithDatabase(t: Test, names: string[]): Promise<DevicesWithDatabase> {
-  const world = worldOf(1, { ...PLAIN, layers: 'all', units: ['wal'] }, { mayHaveUnits: true })
+/** Connected devices that have a database, or another unit. */
+export async function devicesWithDatabase(
+  t: Test,
+  names: string[],
+  unit: 'wal' | 'whole' = 'wal',
+): Promise<DevicesWithDatabase> {
+  const world = worldOf(1, { ...PLAIN, layers: 'all', units: [unit] }, { mayHaveUnits: true })
   t.teardown(() => world.close())
   const { net } = world
   const wait = (ms: number) => world.run(net.nowMs + ms)
