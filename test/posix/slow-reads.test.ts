@@ -100,7 +100,6 @@ test('before the machine sleeps, what waits for other devices ends: nobody in su
 test('no change is replayed while the machine goes to sleep', async (t) => {
   need('inotifywait')
   const { drive, path } = await setUp(t, Buffer.from('1'))
-  sleepWatch.close()
   const bus = await fakeBus(t)
   const watching = await Watching.inotify(t, [dirname(path)])
   await drive.mkdir('/before')
@@ -136,6 +135,8 @@ async function fakeBus(t: Assert): Promise<{ matched: Promise<void>; heard: () =
   })
   await new Promise<void>((resolve) => server.listen(path, resolve))
   process.env['DBUS_SYSTEM_BUS_ADDRESS'] = `unix:path=${path}`
+  // After a long wait in an earlier test, it is still watching another bus.
+  sleepWatch.close()
   t.teardown(() => {
     delete process.env['DBUS_SYSTEM_BUS_ADDRESS']
     sleepWatch.close()
