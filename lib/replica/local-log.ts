@@ -162,6 +162,8 @@ export class LocalLog {
     const { engine, journal, admission } = this.#p
     if (admission.isBeginning) admission.begin(engine.has())
     if (engine.isShared) this.#ops.begin(journal.incarnation)
+    // A replay of the ops that follow would not restore those rows.
+    journal.touched()
     this.#ops.submitNow({ type: 'author', name: Buffer.from((this.#introducedAs = this.#p.deviceName())) })
   }
 

@@ -371,9 +371,9 @@ export class CausalEngine implements DriveEngine, LocalOps {
   context(): [inc: number, seq: number][] {
     if (!this.#shared) return []
     const { incarnation } = this.#host
-    const last = this.#seen.get(incarnation)!
+    const last = this.#seen.get(incarnation)
     const out: [number, number][] = []
-    for (const [inc, seq] of this.#applied) if (inc !== incarnation && seq > (last.get(inc) ?? 0)) out.push([inc, seq])
+    for (const [inc, seq] of this.#applied) if (inc !== incarnation && seq > (last?.get(inc) ?? 0)) out.push([inc, seq])
     return out
   }
 
