@@ -7,7 +7,7 @@ import type { Place } from '../tree/writer/tree-writer.js'
 import { savedContents, type LaterWork } from './checkout-files.js'
 import type { CheckoutSaverHost } from './checkout-saver.js'
 import { includesOp, isByDfs, type CheckoutVersion } from './checkout-versions.js'
-import { recentOp } from './version-edits.js'
+import { nextOpOf, recentOp } from './version-edits.js'
 
 /** A mixture counts only for the ops of the `absent` devices. Those of others are in no version, so they stay. */
 export async function unsavedWork(
@@ -30,7 +30,7 @@ export async function unsavedWork(
   const next = new Map<number, number>()
   /** Returns false if there is more to read. */
   const read = (inc: number, limit: number): boolean => {
-    const end = inc === journal.incarnation ? journal.nextOpCounter : engine.nextOp(inc)
+    const end = nextOpOf(replica, inc)
     const from = next.get(inc) ?? orderOf(replica)!.timeline.first(inc)?.first ?? engine.nextOp(inc)
     next.set(inc, Math.min(end, from + limit))
     for (let id = inc * INO_HIGH + from; id < inc * INO_HIGH + next.get(inc)!; id++) {

@@ -6,6 +6,7 @@ import { removeTree } from '../history/snapshots/remove-tree.js'
 import type { Reason } from '../log/facts.js'
 import { INO_HIGH, type FactualOp, type Op } from '../log/ops.js'
 import { tidyingOf, type TidyingHost } from '../replica/after-merge.js'
+import { logOf } from '../replica/concurrency.js'
 import type { Replica } from '../replica/replica.js'
 import type { Space } from '../store/space.js'
 import { ChangeSet } from '../tree/changes.js'
@@ -44,6 +45,18 @@ export function placeForCopies(tree: Tree, folder: Inode): Place {
 /** An op that is not final. */
 export function recentOp({ applier }: Pick<Replica, 'applier'>, id: number): Op | undefined {
   return applier.order.to.unsettled.opOf(id) ?? applier.order.to.openOp(id)
+}
+
+/** The counter after that of a log's last applied op, which may be in the open batch. */
+export function nextOpOf({ engine, journal }: Pick<Replica, 'engine' | 'journal'>, inc: number): number {
+  return inc === journal.incarnation ? journal.nextOpCounter : engine.nextOp(inc)
+}
+
+/** The ids of this device's ops, from the id `first` on. The log may have rolled over since then. */
+function* ownOpsFrom(replica: Replica, first: number): Generator<number> {
+  const { lineage } = replica.localLog
+  for (const inc of lineage.slice(lineage.indexOf(logOf(first))))
+    for (let n = inc === logOf(first) ? first % INO_HIGH : 1; n < nextOpOf(replica, inc); n++) yield inc * INO_HIGH + n
 }
 
 export class VersionEdits {
@@ -90,16 +103,16 @@ export class VersionEdits {
     const { replica, files, timers } = this.#host
     const [{ journal }, holds] = [replica, this.#holds]
     const copy = this.apply(begin)
-    let next = journal.nextOpCounter
+    let next = journal.newOpId()
     const advance = (isOver: () => boolean): boolean => {
       if (holds !== this.#holds) throw interrupted()
-      for (; next < journal.nextOpCounter; next++) {
-        const op = recentOp(replica, journal.incarnation * INO_HIGH + next)
+      for (const id of ownOpsFrom(replica, next)) {
+        const op = recentOp(replica, id)
         if (!op) throw interrupted()
         copy.note(op)
       }
       const isDone = this.apply(() => copy.advance(isOver))
-      next = journal.nextOpCounter
+      next = journal.newOpId()
       return isDone
     }
     const dirty = () => [...files.dirtyFiles()].filter(({ inode }) => isInside(inode))

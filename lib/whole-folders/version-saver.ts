@@ -36,6 +36,7 @@ import { asideMixtureOf } from './folder-conflicts.js'
 import { openFilesIn } from './folder-views.js'
 import { followMove, saveVersion } from './save-version.js'
 import type { Transactions } from './transactions.js'
+import { nextOpOf } from './version-edits.js'
 
 const TASK = 'whole-folders'
 const RETRY_MS = { first: 2000, longest: 300_000 }
@@ -245,7 +246,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
     for (const inc of [journal.incarnation, ...timeline.incarnations()].filter((one) => one !== entry.inc)) {
       const seq = Math.max((context.get(inc) ?? 0) + 1, timeline.first(inc)?.seq ?? 0)
       const from = timeline.find(inc, seq)?.first ?? engine.nextOp(inc)
-      if (from < (inc === journal.incarnation ? journal.nextOpCounter : engine.nextOp(inc))) unseen.set(inc, from)
+      if (from < nextOpOf(this.#host.replica, inc)) unseen.set(inc, from)
     }
     return unseen
   }

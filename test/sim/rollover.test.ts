@@ -8,13 +8,16 @@ import type { SimDevice } from './devices/device.js'
 import { dump } from './devices/dump.js'
 import { runMailboxShifts } from './devices/mailbox-shifts.js'
 import { run } from './devices/scenario.js'
+import { devicesWithDatabase } from './devices/scripted-databases.js'
 import { runShifts } from './devices/shifts.js'
+import { Process } from './devices/units/process.js'
 import { PLAIN } from './devices/variation.js'
 import { World } from './devices/world.js'
 
 const CHAIN = 'chain?GenOpBlockTimeout=1000&PowPerOpBlock=0&PowPerNoOpBlock=0'
 const SEEDS = IS_LONG ? 10 : 1
 const LOG_OPS = 5
+const APP = 'units/whole/app'
 
 function create(d: SimDevice, name: string): void {
   const attributes = { mode: S_IFREG | 0o640, uid: 1, gid: 1, rdev: 0, time: d.clock.now() }
@@ -121,3 +124,30 @@ for (const [name, scenario, options] of [
     t.ok(rollovers > 0, `${rollovers} rollovers`)
   })
 }
+
+test('the version of a whole folder gets a write although the log rolls over during its copy', async (t) => {
+  const { devices, meet, wait } = await devicesWithDatabase(t, ['ada', 'bob'], 'whole')
+  const [ada, bob] = devices
+  const timed = async <T>(call: Promise<T>): Promise<T> => (await Promise.all([call, wait(2000)]))[0]
+  const program = new Process(bob, 2)
+  await meet()
+  await timed(new Process(ada, 1).writeFile(`${APP}/records/ada`, 'create', 'ada', true))
+  const record = await timed(program.open(`${APP}/records/bob`, 'create'))
+  const { journal, localLog, engine } = bob.s.replica
+  const submitNow = engine.ownLog!.submitNow.bind(engine.ownLog)
+  engine.ownLog!.submitNow = (op) => {
+    if (op.type === 'create' && localLog.lineage.length === 1 && journal.rolloverAt > 1) {
+      journal.rolloverAt = 1
+      journal.committed.emit(0)
+      void program.write(record, 0, 'bob')
+    }
+    return submitNow(op)
+  }
+  localLog.renewed.on(() => (journal.rolloverAt = Infinity))
+  await meet(ada, bob)
+  t.is(localLog.lineage.length, 2)
+  await timed(program.fsync(record))
+  const records = (await program.filesBelow('units/whole')).filter((path) => path.endsWith('/records/bob'))
+  const saved = records.filter((path) => !path.includes('(mixed'))
+  t.alike(await timed(Promise.all(saved.map(async (path) => String(await program.readFile(path))))), ['bob'])
+})
