@@ -119,7 +119,7 @@ export class KernelView {
 
   /** Invalidates a name that changed before `start`. */
   missed(parent: number, name: Buffer): void {
-    for (const dir of this.merged.nodes(parent)) if (this.#knows(dir)) this.notifier?.invalEntry(dir, name, () => false)
+    for (const dir of this.#nodes(parent)) if (this.#knows(dir)) this.notifier?.invalEntry(dir, name, () => false)
   }
 
   /** Whether a request comes from the thread that raises events. */

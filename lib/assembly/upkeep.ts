@@ -200,7 +200,10 @@ export function openUpkeep(
   const repositories = new NotableRepositories(below)
   const transactions = new Transactions(below)
   const closedMixtures = new ClosedMixtures(below)
-  const folderViews = life.own('intake', new FolderViews({ ...below, versions, closedMixtures }))
+  const folderViews = life.own(
+    'intake',
+    new FolderViews({ ...below, versions, closedMixtures, interim: order.interim }),
+  )
   posix.folders.bind(folderViews)
   const folders = {
     ...below,

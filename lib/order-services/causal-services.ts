@@ -30,7 +30,7 @@ export class CausalServices extends OrderServices {
 
   override start(): void {
     this.interim.start()
-    this.views.start()
+    this.views.start(this.interim.isUnbroken)
   }
 
   override exclusively<T>(folder: Inode, change: () => T): T | Promise<Awaited<T>> {

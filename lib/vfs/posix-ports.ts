@@ -49,6 +49,8 @@ export interface OpenViews {
 export interface ShownFolders {
   /** Whether programs must not look into the directory. */
   isClosed(dir: Inode): boolean
+  /** Whether the directory is in a version that only this device shows as a conflict copy. Elsewhere it may be in use. */
+  isDisplaced(dir: number): boolean
   /** The inode that programs find under a name, or 0 for none. Undefined if that is the one in the tree. */
   shownAt(dir: number, name: Buffer): number | undefined
   /** The entry that a listing has in place of the tree's entry for `ino`, if it has another. */
@@ -88,6 +90,11 @@ export const NO_VIEWS: OpenViews = {
   released: nothing,
 }
 
-export const NO_SHOWN_FOLDERS: ShownFolders = { isClosed: () => false, shownAt: nothing, listedFor: nothing }
+export const NO_SHOWN_FOLDERS: ShownFolders = {
+  isClosed: () => false,
+  isDisplaced: () => false,
+  shownAt: nothing,
+  listedFor: nothing,
+}
 
 export const NO_COPY_CLEANER: CopyCleaner = { received: nothing, closed: nothing }

@@ -268,6 +268,7 @@ export class Posix {
     if (dir && !found.isDir) return 'ENOTDIR'
     if (!dir && found.isDir) return 'EISDIR'
     if (dir && this.folders.to.listedFor(found.ino)) return 'EBUSY'
+    if (!facts?.reason && this.folders.to.isDisplaced(parentIno)) return 'EBUSY'
     const ready = this.#beforeChange(found, 'shrinks')
     if (ready) return this.#later(ready, name, (copy) => this.unlink(parentIno, copy, dir, facts))
     this.#p.space.takeHistory()
@@ -301,6 +302,7 @@ export class Posix {
     if (exchange && !over) return 'ENOENT'
     if (over === inode) return ''
     if (this.folders.to.listedFor(inode.ino) || (over && this.folders.to.listedFor(over.ino))) return 'EBUSY'
+    if (!facts?.reason && this.folders.to.isDisplaced(parentIno)) return 'EBUSY'
     const ready = this.#beforeChange(inode, whiteout ? 'grows' : 'changes', over ?? this.#p.tree.get(newParentIno))
     if (ready) {
       const to = copyOf(newName)

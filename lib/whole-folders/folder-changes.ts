@@ -39,6 +39,11 @@ export function putsAside(op: Op, folder: Inode): boolean {
   return op.type === 'rename' && op.ino === folder.ino && isForVersion(op) && isPutAside(op.newName)
 }
 
+/** Whether an op takes a version from the path, or from the list of conflicts, because a resolution has chosen another. */
+export function passesOver(op: Op, folder: Inode): boolean {
+  return op.type === 'rename' && op.ino === folder.ino && isForVersion(op) && !op.newName.equals(plainName(op.name))
+}
+
 /** Use it only while the tree does not change. */
 export class ArrivingChanges {
   /** The folders here with which a merge will unite those that the arriving ops create. */

@@ -1,10 +1,12 @@
 /**
  * Keeps a version of a whole folder at its path while a program on this device is using it, although another version has
- * taken the path in the tree. Programs find that other version under a conflict name meanwhile.
+ * taken the path in the tree. Programs find that other version under a conflict name meanwhile. The views are stored,
+ * because programs carry on with the next daemon.
  */
 import type { Timers } from '../clock.js'
 import type { Files } from '../file/files.js'
 import type { MergeFollower } from '../replica/after-merge.js'
+import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
 import { conflictName, isConflictName } from '../tree/conflict-name.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'
@@ -13,14 +15,18 @@ import { folderName } from '../tree/tree-units.js'
 import { versionNoteOf } from '../tree/whole-folders.js'
 import { Alarm } from '../util/alarm.js'
 import type { FolderList } from '../vfs/folder-list.js'
+import type { Interim } from '../vfs/interim.js'
 import type { ShownFolders } from '../vfs/posix-ports.js'
 import type { Posix } from '../vfs/posix.js'
 import type { ClosedMixtures } from './closed-mixtures.js'
 
 const POLL_MS = 200
+const STORED = 'shown_folders'
 
 export interface FolderViewsHost {
   readonly tree: Tree
+  readonly replica: Pick<Replica, 'db' | 'journal'>
+  readonly interim: Pick<Interim, 'isUnbroken'> | undefined
   readonly timers: Timers
   readonly files: Pick<Files, 'opened'>
   readonly posix: Pick<Posix, 'watchers'>
@@ -36,7 +42,12 @@ interface View {
   readonly hidden: Buffer
   /** The name under which they find the folder that has `name` in the tree. */
   readonly spare: Buffer
+  /** The folder for which `spare` was chosen. */
+  readonly displaced: number
 }
+
+/** The names are in latin1. */
+type StoredView = [version: number, dir: number, name: string, hidden: string, spare: string, displaced: number]
 
 /** The files in a folder that programs have open. */
 export function openFilesIn({ tree, files }: Pick<FolderViewsHost, 'tree' | 'files'>, folder: Inode): Inode[] {
@@ -55,6 +66,25 @@ export class FolderViews implements ShownFolders, MergeFollower {
   constructor(host: FolderViewsHost) {
     this.#host = host
     this.#alarm = new Alarm(host.timers)
+  }
+
+  start(): void {
+    const stored = JSON.parse(this.#host.replica.db.getMeta(STORED) ?? '[]') as StoredView[]
+    for (const [version, dir, ...rest] of stored) {
+      const [name, hidden, spare] = [rest[0], rest[1], rest[2]].map((text) => Buffer.from(text, 'latin1'))
+      this.#views.set(version, { dir, name, hidden, spare, displaced: rest[3] })
+    }
+    this.update()
+  }
+
+  isDisplaced(dir: number): boolean {
+    if (this.#views.size === 0) return false
+    const { tree } = this.#host
+    const inner = tree.get(dir)
+    return this.#views.values().some((view) => {
+      const outer = tree.get(this.#displacedBy(view))
+      return inner !== undefined && outer?.isDir === true && tree.isWithin(inner, outer)
+    })
   }
 
   isClosed(dir: Inode): boolean {
@@ -96,17 +126,24 @@ export class FolderViews implements ShownFolders, MergeFollower {
   /** Programs have gone on from one version to its copy. */
   passed(from: Inode, to: Inode): void {
     const view = this.#views.get(from.ino)
-    if (this.#views.delete(from.ino)) this.#views.set(to.ino, view!)
+    if (!view) return
+    this.#views.delete(from.ino)
+    this.#set(to.ino, view)
   }
 
-  /** Ends the views that no program needs any more. */
+  /** Ends the views that no program needs any more, and keeps the spare names of the others right. */
   update(): void {
-    const { tree } = this.#host
+    const { tree, interim } = this.#host
     for (const [ino, view] of this.#views) {
       const version = tree.get(ino)
       const isInPlace = version?.nlink && version.parent === view.dir && folderName(tree, version).equals(view.hidden)
-      if (!isInPlace || openFilesIn(this.#host, version).length === 0) this.#views.delete(ino)
-      if (!this.#views.has(ino)) this.#announce(view, [view.name, view.hidden, view.spare])
+      // The programs' files are not known until the mounts have been taken over.
+      if (!isInPlace || (!interim?.isUnbroken && openFilesIn(this.#host, version).length === 0)) {
+        this.#set(ino, undefined)
+        this.#announce(view, [view.name, view.hidden, view.spare])
+      } else if (view.displaced !== this.#displacedBy(view) || tree.lookup(tree.get(view.dir)!, view.spare) !== 0) {
+        this.#announce(view, [view.spare, this.#place(version, view.name).spare])
+      }
     }
     if (this.#views.size > 0) this.#alarm.after(POLL_MS, () => this.update())
   }
@@ -116,17 +153,43 @@ export class FolderViews implements ShownFolders, MergeFollower {
   }
 
   #show(version: Inode, name: Buffer): void {
+    if (isConflictName(name) || this.shownAt(version.parent, name)) return
+    if (openFilesIn(this.#host, version).length === 0) return
+    const view = this.#place(version, name)
+    this.#announce(view, [view.hidden, view.spare])
+    this.update()
+  }
+
+  /** Shows a version under `name`, and finds a free name for the folder that has it. */
+  #place(version: Inode, name: Buffer): View {
     const { tree } = this.#host
     const dir = tree.get(version.parent)!
-    if (isConflictName(name) || this.shownAt(dir.ino, name) || openFilesIn(this.#host, version).length === 0) return
-    const other = tree.get(tree.lookup(dir, name)) ?? version
+    const displaced = tree.lookup(dir, name)
+    const other = tree.get(displaced) ?? version
     const savedSec = (versionNoteOf(tree, other)?.savedMs ?? other.mtime * 1000) / 1000
     const device = tree.rows.author(Math.floor(other.ino / INO_HIGH))
     const spare = conflictName(name, device, savedSec, (one) => tree.lookup(dir, one) !== 0)
-    const view = { dir: dir.ino, name, hidden: folderName(tree, version), spare }
-    this.#views.set(version.ino, view)
-    this.#announce(view, [view.hidden, spare])
-    this.update()
+    const view = { dir: dir.ino, name, hidden: folderName(tree, version), spare, displaced }
+    this.#set(version.ino, view)
+    return view
+  }
+
+  #set(version: number, view: View | undefined): void {
+    const { db, journal } = this.#host.replica
+    if (view) this.#views.set(version, view)
+    else this.#views.delete(version)
+    if (journal.stopped) return
+    const text = (name: Buffer): string => name.toString('latin1')
+    const stored = [...this.#views].map(([ino, one]): StoredView => [
+      ino,
+      one.dir,
+      text(one.name),
+      text(one.hidden),
+      text(one.spare),
+      one.displaced,
+    ])
+    db.setMeta(STORED, JSON.stringify(stored))
+    journal.touched('derived')
   }
 
   #displacedBy({ dir, name }: View): number {

@@ -43,7 +43,7 @@ export async function saveVersion(host: SaveVersionHost, folder: Inode, rival: B
         must(edits.writer.submit(versionNoteOp(copy.ino, clock, note)))
         putAside(host, original)
         must(edits.writer.move(copy.ino, temporary, place, []))
-        for (const [from, to] of copy.pairs()) host.fileViews?.handOver(from, to)
+        host.fileViews?.handOver(copy.pairs())
         host.folderViews.passed(original, tree.get(copy.ino)!)
       }),
     )

@@ -31,7 +31,7 @@ import type { Warnings } from '../util/warnings.js'
 import type { FolderList } from '../vfs/folder-list.js'
 import { CheckoutSaver, type CheckoutSaverHost, type Switch } from './checkout-saver.js'
 import type { ClosedMixtures } from './closed-mixtures.js'
-import { ArrivingChanges, LogChanges, putsAside } from './folder-changes.js'
+import { ArrivingChanges, LogChanges, passesOver, putsAside } from './folder-changes.js'
 import { asideMixtureOf } from './folder-conflicts.js'
 import { openFilesIn } from './folder-views.js'
 import { followMove, saveVersion } from './save-version.js'
@@ -196,7 +196,8 @@ export class VersionSaver implements MergeGate, MergeFollower {
       const maySave = this.#mayWrite && folder.nlink > 0 && !this.#failed.has(folder.ino)
       const changers = changersOf(folder.ino)
       const isLeaving = changers.length > 0 || entry.ops.some((op) => putsAside(op, folder))
-      const isChanged = changers.some((inc) => this.#isOwn(inc)) || this.#isInUse(folder, folders, isLeaving)
+      const counted = isLeaving ? 'open' : entry.ops.some((op) => passesOver(op, folder)) ? 'writable' : 'locked'
+      const isChanged = changers.some((inc) => this.#isOwn(inc)) || this.#isInUse(folder, folders, counted)
       if (maySave && (isChanged || this.#mustWaitFor(folder))) {
         this.#due.set(folder.ino, isChanged ? replica.log.deviceOf(entry.inc) : this.#due.get(folder.ino))
         isHeld = true
@@ -223,18 +224,21 @@ export class VersionSaver implements MergeGate, MergeFollower {
   }
 
   /**
-   * A program that holds a lock relies on the folder, even if it has not written anything yet. Any open file counts if the
-   * folder `isLeaving` its path in a conflict between other devices, unless it is a mixture already.
+   * A program that holds a lock relies on the folder, even if it has not written anything yet. `counted` says which other
+   * files count, unless the folder is a mixture already: all open ones if it is leaving its path in a conflict between
+   * other devices, and the writable ones if a resolution passes it over.
    */
-  #isInUse(folder: Inode, folders: WholeFolders, isLeaving: boolean): boolean {
+  #isInUse(folder: Inode, folders: WholeFolders, counted: 'locked' | 'writable' | 'open'): boolean {
     const { files, tree, posix, closedMixtures } = this.#host
-    const needsLock = !isLeaving || closedMixtures.has(folder)
+    const level = closedMixtures.has(folder) ? 'locked' : counted
+    const counts = ({ ino }: Inode): boolean =>
+      level === 'open' || posix.views.to.isLocked(ino) || (level === 'writable' && files.find(ino)!.writers > 0)
     const minor = new MinorFiles(tree)
     const isWork = (file: Inode): boolean =>
       file.nlink > 0 && folders.around(file.ino)?.ino === folder.ino && !minor.roleOf(file)
     return (
       [...files.dirtyFiles()].some(({ inode }) => isWork(inode)) ||
-      openFilesIn(this.#host, folder).some((file) => (!needsLock || posix.views.to.isLocked(file.ino)) && isWork(file))
+      openFilesIn(this.#host, folder).some((file) => counts(file) && isWork(file))
     )
   }
 

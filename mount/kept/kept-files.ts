@@ -303,7 +303,7 @@ export class KeptFiles {
   #reserve(node: number): void {
     if (this.#reserved.has(node)) return
     const related = this.#views.inherited.filter(({ nodes }) => nodes.includes(node))
-    const inos = [...new Set([node, ...related.flatMap((one) => one.inos)])]
+    const inos = [...new Set([this.#host.names.inodeOf(node), ...related.flatMap((one) => one.inos)])]
     const past = { nodes: [node], inos, places: related.flatMap(({ places }) => places), isPast: true }
     const free = this.#host.drive.order.deviceLocks!.reserve(inos, placesOf(past))
     if (related.length > 0) this.#views.past.add(past)
@@ -314,22 +314,25 @@ export class KeptFiles {
   }
 
   #correctNames(): void {
-    const { drive, kernel } = this.#host
+    const { drive, kernel, names } = this.#host
     const { tree } = drive
     for (const node of kernel.held.all()) {
-      const ino = tree.rows.resolve(node)
-      if (ino !== node) kernel.merged.merged(node, ino)
+      const ino = names.resolve(node)
+      if (ino !== node) kernel.merged.merged(node, names.nodeOf(ino))
     }
     const divergences = this.#views.inherited.filter(({ isPast }) => !isPast)
-    const diverged = new Set(divergences.flatMap(({ nodes, inos }) => [...nodes, ...inos]))
+    const diverged = new Set(
+      divergences.flatMap(({ nodes, inos }) => [...nodes.map((node) => names.inodeOf(node)), ...inos]),
+    )
     for (const { dir, name } of [...drive.order.interim!.changedNames, ...divergences.flatMap(placesOf)])
       kernel.missed(dir, name)
     for (const inode of [...diverged].flatMap((ino) => tree.get(ino) ?? []))
       for (const { parent, name } of namesOf(tree, inode)) kernel.missed(parent, name)
-    for (const node of tree.rows.orphans()) {
-      if (!kernel.held.has(node) || drive.files.find(node)?.opens) continue
+    for (const ino of tree.rows.orphans()) {
+      const node = names.nodeOf(ino)
+      if (!kernel.held.has(node) || drive.files.find(ino)?.opens) continue
       if (this.#hasHandle(node, Flag.IS_UNCONFIRMED)) continue
-      if (diverged.has(node) || (tree.get(node)?.flags ?? 0) & NEVER_LINKED) this.#misnamed.add(node)
+      if (diverged.has(ino) || (tree.get(ino)?.flags ?? 0) & NEVER_LINKED) this.#misnamed.add(node)
     }
   }
 

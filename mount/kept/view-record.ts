@@ -44,7 +44,7 @@ export class ViewRecord {
     const numbers = this.#numbers
     if (view) this.#views.add(view)
     const all = [...this.past]
-    for (const node of numbers.traded) all.push({ nodes: [node], inos: [node, numbers.inodeOf(node)], places: [] })
+    for (const { node, inos } of numbers.traded) all.push({ nodes: [node], inos, places: [] })
     for (const one of this.#views) {
       const { divergence } = one
       if (!divergence) {

@@ -54,6 +54,52 @@ test("the kernel's caches are true after a kill that has lost their invalidation
   t.is(await a.ok('cat', '/grown'), 'old bert anna')
 })
 
+test('programs keep their own versions of a whole folder through a kill', async (t) => {
+  const [a, b] = await pair(t, new TestDevice(t, 'anna'))
+  await fs.mkdir(a.path('db/tables'), { recursive: true })
+  for (const name of ['.dfs-whole', 'log']) await save(a.path(`db/${name}`), '')
+  await sameTree(a, b)
+  const begin = async (device: TestDevice) => {
+    const p = await programIn(t, device.path('db/tables'))
+    await p.must("log = open('../log', O_WRONLY | O_APPEND)")
+    const work = (n: number) =>
+      p.must(
+        `write(log, b'${device.name}${n} '); fsync(log)`,
+        `mkdir('${device.name}${n}'); mkdir('${device.path(`db/tables/${device.name}${n}/by path`)}')`,
+      )
+    return { device, p, work }
+  }
+  const [anna, bert] = [await begin(a), await begin(b)]
+  // Each works while the other is down.
+  const resumeAnna = await keptDown(t, a)
+  await bert.work(1)
+  const resumeBert = await keptDown(t, b)
+  resumeAnna()
+  await anna.work(1)
+  resumeBert()
+  const versions = async (device: TestDevice) =>
+    (await fs.readdir(device.dir)).filter((name) => !name.includes('mixed'))
+  await until('both have saved', async () => (await versions(a)).length === 2 && (await versions(b)).length === 2)
+  for (const { device, p, work } of [anna, bert]) {
+    await work(2)
+    const lockFile = `open('../lock of ${device.name}', O_RDWR | O_CREAT)`
+    await p.must(`held = ${lockFile}`, 'lock(held)')
+    await restarted(device, await killed(device))
+    await work(3)
+    t.is(await p.do(`again = ${lockFile}`, 'lock(again)'), 'EAGAIN')
+    await p.must('close(log)', 'close(again)', 'closerange(held, held + 1)', "chdir('/')")
+  }
+  await sameTree(a, b)
+  const contents = (await versions(a)).map(async (name) => {
+    const tables = await fs.readdir(a.path(`${name}/tables`))
+    return `${await fs.readFile(a.path(`${name}/log`), 'utf8')}/ ${tables.sort().join(' ')}`
+  })
+  t.alike((await Promise.all(contents)).sort(), [
+    'anna1 anna2 anna3 / anna1 anna2 anna3',
+    'bert1 bert2 bert3 / bert1 bert2 bert3',
+  ])
+})
+
 test('another device gets no lock of a program that has outlived its daemon', async (t) => {
   const [a, b] = await pair(t, new TestDevice(t, 'anna'))
   const names = ['first', 'second', 'unlocked']

@@ -181,6 +181,10 @@ export interface Meta {
   folder_versions: string
   /** JSON: the state of lib/whole-folders/closed-mixtures.ts. */
   mixed_folders: string
+  /** JSON: the versions of folders that this device shows at a path which they have lost (lib/whole-folders/folder-views.ts). */
+  shown_folders: string
+  /** JSON: the numbers under which kept mounts know the inodes of saved versions (lib/vfs/views/node-numbers.ts). */
+  traded_nodes: string
   /** JSON: for each log, the last entry that lib/offline-work/ is known to have reviewed. */
   reviewed: string
   /** After a resync, until lib/local/local-folders.ts has read it: the ids of the logs whose inode numbers may have changed their meaning. */

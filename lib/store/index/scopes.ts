@@ -77,6 +77,7 @@ export const META_SCOPE: Record<keyof Meta, Scope> = {
     'repack_scanned_ms',
   ),
   ...all('index', 'git_packs', 'git_notable', 'folder_versions', 'mixed_folders', 'forked_logs', 'reviewed'),
+  ...all('index', 'shown_folders', 'traded_nodes'),
   // These refer to inodes, so lib/join/carry-clones.ts translates them.
   ...all('index', 'unsent_writes', 'doubtful_lines', 'kept_files'),
 }

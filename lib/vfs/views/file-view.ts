@@ -19,6 +19,7 @@ import { COMPANIONS, JOURNALS, SHARED_MEMORY, withSuffix, type Suffix } from '..
 import { isConflictName } from '../../tree/conflict-name.js'
 import { isUnchanged } from '../../tree/content-mark.js'
 import { NEVER_LINKED, ROOT_INO, type Inode } from '../../tree/inode.js'
+import type { Tree } from '../../tree/tree.js'
 import type { Posix } from '../posix.js'
 import type { Diverging } from '../watchers.js'
 import type { Place, Snapshot, ViewTree } from './view-tree.js'
@@ -240,7 +241,9 @@ export class FileView {
     const clones = [...this.clones].filter(([suffix]) => suffix !== SHARED_MEMORY)
     const names = this.#names
     const hasHome = names !== undefined && (tree.get(names.home.dir)?.nlink ?? 0) > 0
-    const near = hasHome ? names.home : { dir: ROOT_INO, name: names?.home.name ?? Buffer.from('recovered') }
+    const near = hasHome
+      ? names.home
+      : { dir: folderLeftOf(tree, names?.home.dir ?? ROOT_INO), name: names?.home.name ?? Buffer.from('recovered') }
     const original = main.of?.inode.nlink ? main.of.inode : this.#tree.fileAt(near)
     for (const [, { inode }] of clones) this.#tree.keepPrivate(inode, original, hasHome ? near.dir : undefined)
     // Large files take several entries. The names change in one, so that no device sees half of them.
@@ -367,4 +370,14 @@ export function beside({ dir, name }: Place, suffix: Suffix): Place {
 
 function isSamePlace(a: Place, b: Place): boolean {
   return a.dir === b.dir && a.name.equals(b.name)
+}
+
+/** The nearest folder above a removed one that still exists. Any higher one could show a private name to more users. */
+function folderLeftOf(tree: Tree, removed: number): number {
+  const seen = new Set<number>()
+  for (let dir = removed; !seen.has(dir); dir = tree.rows.resolve(tree.rows.orphan(dir)?.parent ?? ROOT_INO)) {
+    if (tree.get(dir)?.nlink) return dir
+    seen.add(dir)
+  }
+  return ROOT_INO
 }

@@ -16,16 +16,19 @@ import { SHARED_MEMORY, splitSuffix, type Suffix } from '../../tree/companions.j
 import { isConflictName, plainName } from '../../tree/conflict-name.js'
 import { isUnchanged } from '../../tree/content-mark.js'
 import { NEVER_LINKED, type Inode } from '../../tree/inode.js'
+import { MinorFiles } from '../../tree/minor-files.js'
 import type { Outcome } from '../../tree/tree.js'
 import type { Posix } from '../posix.js'
 import { DisplacedFiles } from './displaced-files.js'
 import { beside, FileView, type Clone } from './file-view.js'
 import { JournalReplays, type ReplaysHost } from './journal-replays.js'
 import { guard } from './merge-guard.js'
-import type { NodeNumbers } from './node-numbers.js'
+import type { LastingTrades, NodeNumbers } from './node-numbers.js'
 import { SliceEffects } from './slice-effects.js'
 import { ViewTree, type Place } from './view-tree.js'
 import { GuardedTable } from './guarded-table.js'
+
+const TRADES = 'traded_nodes'
 
 export interface FileViewsHost extends ReplaysHost {
   readonly keys: { readonly canWrite: boolean }
@@ -65,9 +68,15 @@ export class FileViews {
     host.posix.holders.add((ino) => this.#removedFrom.has(ino) && host.files.find(ino)?.isDirty === true)
   }
 
-  /** Restores the views of databases that the last session has left with a journal. */
-  start(): void {
-    const { localLog } = this.#host.replica
+  /**
+   * Restores the views of databases that the last session has left with a journal. `continuesMounts` tells whether a
+   * kernel may still use that session's numbers.
+   */
+  start(continuesMounts: boolean): void {
+    const { localLog, db } = this.#host.replica
+    const trades = JSON.parse(db.getMeta(TRADES) ?? '[]') as LastingTrades
+    if (continuesMounts) this.nodes.inherit(trades)
+    else if (trades.length > 0) this.#storeTrades()
     // Under a new key, this device does not recognize its journals. The resync that follows needs the table as it is.
     if (this.#host.replica.isAnother) return
     const restore = () => {
@@ -188,26 +197,37 @@ export class FileViews {
     this.#displaced.released(ino)
   }
 
-  /** Programs that have `from` open, or know its number, go on with its copy `to`. */
-  handOver(from: Inode, to: Inode): void {
-    const { files, posix } = this.#host
-    if (!files.find(from.ino) && ![...posix.holders].some((holds) => holds(from.ino))) return
-    this.#tree.move(from, to)
-    const view = this.#byNode.get(this.nodes.nodeOf(to.ino))
-    if (view) this.#update(view)
+  /** Programs that have an original open, or know its number, go on with its copy. Call it in the commit that names the copies. */
+  handOver(pairs: Iterable<[original: Inode, copy: Inode]>): void {
+    this.nodes.restoreLasting(this.#isKnown)
+    for (const [from, to] of pairs) {
+      if (!this.#isKnown(from.ino)) continue
+      this.#tree.move(from, to, true)
+      const view = this.#byNode.get(this.nodes.nodeOf(to.ino))
+      if (view) this.#update(view)
+    }
+    this.#storeTrades()
   }
 
   /** A mount no longer knows the inode. */
   forgotten(ino: number): void {
+    if (!this.#host.files.find(ino)) this.#removedFrom.delete(ino)
+    this.nodes.restore(ino, this.#isKnown)
+  }
+
+  readonly #isKnown = (ino: number): boolean => {
     const { files, posix } = this.#host
-    if (!files.find(ino)) this.#removedFrom.delete(ino)
-    this.nodes.restore(ino, (i) => {
-      return (
-        this.#byNode.has(this.nodes.nodeOf(i)) ||
-        files.find(i) !== undefined ||
-        [...posix.holders].some((holds) => holds(i))
-      )
-    })
+    return (
+      this.#byNode.has(this.nodes.nodeOf(ino)) ||
+      files.find(ino) !== undefined ||
+      [...posix.holders].some((holds) => holds(ino))
+    )
+  }
+
+  #storeTrades(): void {
+    const { db, journal } = this.#host.replica
+    db.setMeta(TRADES, JSON.stringify(this.nodes.lasting))
+    journal.touched()
   }
 
   // --- merging --------------------------------------------------------------
@@ -328,10 +348,12 @@ export class FileViews {
 
   /** Remembers the name of an open file that is about to lose it. Returns whether the file could come back there. */
   #noteRemoval(ino: number): boolean {
-    const inode = this.#host.replica.tree.get(ino)
+    const { tree } = this.#host.replica
+    const inode = tree.get(ino)
     const place = inode?.nlink === 1 ? this.#tree.placeOf(inode) : undefined
     // A journal belongs to the view of its database, and must not come back by itself.
-    if (!place || !this.#host.replica.tree.companions.isOrdinary(inode!, place.dir, place.name)) return false
+    if (!place || !tree.companions.isOrdinary(inode!, place.dir, place.name)) return false
+    if (new MinorFiles(tree).roleAt(place.dir, place.name) === 'cache') return false
     this.#removedFrom.set(ino, place)
     return true
   }

@@ -142,13 +142,13 @@ export class ViewTree {
   }
 
   /** Transfers the handles, unflushed writes and node number of one inode to another. */
-  move(from: Inode, to: Inode): void {
+  move(from: Inode, to: Inode, isLasting = false): void {
     const {
       files,
       replica: { tree },
     } = this.#host
     files.renumbered(from.ino, to)
-    this.nodes.swap(from.ino, to.ino)
+    this.nodes.swap(from.ino, to.ino, isLasting)
     for (const { ino } of [from, to]) tree.rows.contentChanges(ino)
   }
 
