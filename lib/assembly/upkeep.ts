@@ -200,10 +200,7 @@ export function openUpkeep(
   const repositories = new NotableRepositories(below)
   const transactions = new Transactions(below)
   const closedMixtures = new ClosedMixtures(below)
-  const folderViews = life.own(
-    'intake',
-    new FolderViews({ ...below, versions, closedMixtures, interim: order.interim }),
-  )
+  const folderViews = life.own('intake', new FolderViews({ ...below, versions, closedMixtures }))
   posix.folders.bind(folderViews)
   const folders = {
     ...below,

@@ -177,6 +177,7 @@ export class Posix {
     if (!parent) return 'ENOENT'
     if (!parent.isDir) return 'ENOTDIR'
     if (parent.nlink === 0) return 'ENOENT'
+    if (this.#isDisplaced(extra.facts, parentIno)) return 'EBUSY'
     this.#writable(parent)
     journal.intents.unblock()
     this.#p.space.takeMeta()
@@ -232,6 +233,7 @@ export class Posix {
     const inode = tree.get(ino)
     if (!inode) return 'ENOENT'
     if (inode.isDir) return 'EPERM'
+    if (this.#isDisplaced(facts, parentIno)) return 'EBUSY'
     const ready = this.#beforeChange(inode, 'grows', tree.get(parentIno))
     if (ready) return this.#later(ready, name, (copy) => this.link(ino, parentIno, copy, { program, facts }))
     const op: LinkOp = { type: 'link', ino, parent: parentIno, name: copyOf(name), time: this.#p.clock.now() }
@@ -262,13 +264,16 @@ export class Posix {
     return this.#p.journal.together(() => this.#p.engine.introduce((id) => this.#p.replica.applyLocal(op, id), () => opsIntroducing(this.#p.tree, inode, parent, name, this.#p.journal.newOpId(), facts, isClosed)))
   }
 
+  /** Whether a program must not change the names in a directory. dfs itself may. */
+  #isDisplaced(facts: Facts | undefined, dir: number): boolean { return !facts?.reason && this.folders.to.isDisplaced(dir) }
+
   unlink(parentIno: number, name: Buffer, dir: boolean, facts?: Facts): Soon<Outcome> {
     const found = this.lookup(parentIno, name)
     if (typeof found === 'string') return found
     if (dir && !found.isDir) return 'ENOTDIR'
     if (!dir && found.isDir) return 'EISDIR'
     if (dir && this.folders.to.listedFor(found.ino)) return 'EBUSY'
-    if (!facts?.reason && this.folders.to.isDisplaced(parentIno)) return 'EBUSY'
+    if (this.#isDisplaced(facts, parentIno)) return 'EBUSY'
     const ready = this.#beforeChange(found, 'shrinks')
     if (ready) return this.#later(ready, name, (copy) => this.unlink(parentIno, copy, dir, facts))
     this.#p.space.takeHistory()
@@ -302,7 +307,7 @@ export class Posix {
     if (exchange && !over) return 'ENOENT'
     if (over === inode) return ''
     if (this.folders.to.listedFor(inode.ino) || (over && this.folders.to.listedFor(over.ino))) return 'EBUSY'
-    if (!facts?.reason && this.folders.to.isDisplaced(parentIno)) return 'EBUSY'
+    if (this.#isDisplaced(facts, parentIno) || this.#isDisplaced(facts, newParentIno)) return 'EBUSY'
     const ready = this.#beforeChange(inode, whiteout ? 'grows' : 'changes', over ?? this.#p.tree.get(newParentIno))
     if (ready) {
       const to = copyOf(newName)

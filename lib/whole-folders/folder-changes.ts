@@ -39,9 +39,12 @@ export function putsAside(op: Op, folder: Inode): boolean {
   return op.type === 'rename' && op.ino === folder.ino && isForVersion(op) && isPutAside(op.newName)
 }
 
-/** Whether an op takes a version from the path, or from the list of conflicts, because a resolution has chosen another. */
-export function passesOver(op: Op, folder: Inode): boolean {
-  return op.type === 'rename' && op.ino === folder.ino && isForVersion(op) && !op.newName.equals(plainName(op.name))
+/** Whether an op deletes a folder, begins to delete a version beside the path, or passes the folder over in a resolution. */
+export function discards(tree: Tree, op: Op, folder: Inode): boolean {
+  if (op.type === 'rename') return op.ino === folder.ino && isForVersion(op) && !op.newName.equals(plainName(op.name))
+  if (op.type !== 'unlink' || isTidying(op)) return false
+  const parent = isConflictName(folderName(tree, folder)) ? tree.get(op.parent) : undefined
+  return op.ino === folder.ino || (parent !== undefined && parent.nlink > 0 && tree.isWithin(parent, folder))
 }
 
 /** Use it only while the tree does not change. */

@@ -5,6 +5,7 @@
  */
 import type { Timers } from '../clock.js'
 import type { Files } from '../file/files.js'
+import type { OrderServices } from '../order-services/order-services.js'
 import type { MergeFollower } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
@@ -15,7 +16,6 @@ import { folderName } from '../tree/tree-units.js'
 import { versionNoteOf } from '../tree/whole-folders.js'
 import { Alarm } from '../util/alarm.js'
 import type { FolderList } from '../vfs/folder-list.js'
-import type { Interim } from '../vfs/interim.js'
 import type { ShownFolders } from '../vfs/posix-ports.js'
 import type { Posix } from '../vfs/posix.js'
 import type { ClosedMixtures } from './closed-mixtures.js'
@@ -26,7 +26,7 @@ const STORED = 'shown_folders'
 export interface FolderViewsHost {
   readonly tree: Tree
   readonly replica: Pick<Replica, 'db' | 'journal'>
-  readonly interim: Pick<Interim, 'isUnbroken'> | undefined
+  readonly order: Pick<OrderServices, 'interim' | 'deviceLocks'>
   readonly timers: Timers
   readonly files: Pick<Files, 'opened'>
   readonly posix: Pick<Posix, 'watchers'>
@@ -49,9 +49,17 @@ interface View {
 /** The names are in latin1. */
 type StoredView = [version: number, dir: number, name: string, hidden: string, spare: string, displaced: number]
 
-/** The files in a folder that programs have open. */
-export function openFilesIn({ tree, files }: Pick<FolderViewsHost, 'tree' | 'files'>, folder: Inode): Inode[] {
-  return [...files.opened()].flatMap(({ inode }) => {
+type UseHost = Pick<FolderViewsHost, 'tree' | 'files' | 'order'>
+
+/** The files that programs have open, including those whose handles have ended with an earlier daemon that had locked them. */
+export function* filesInUse({ tree, files, order }: UseHost): Generator<Inode> {
+  for (const { inode } of files.opened()) yield inode
+  yield* order.deviceLocks?.reserved.flatMap((ino) => tree.get(ino) ?? []) ?? []
+}
+
+export function openFilesIn(host: UseHost, folder: Inode): Inode[] {
+  const { tree } = host
+  return [...filesInUse(host)].flatMap((inode) => {
     const parent = inode.nlink > 0 && tree.get(inode.parent)
     return parent && tree.isWithin(parent, folder) ? inode : []
   })
@@ -133,12 +141,12 @@ export class FolderViews implements ShownFolders, MergeFollower {
 
   /** Ends the views that no program needs any more, and keeps the spare names of the others right. */
   update(): void {
-    const { tree, interim } = this.#host
+    const { tree, order } = this.#host
     for (const [ino, view] of this.#views) {
       const version = tree.get(ino)
       const isInPlace = version?.nlink && version.parent === view.dir && folderName(tree, version).equals(view.hidden)
       // The programs' files are not known until the mounts have been taken over.
-      if (!isInPlace || (!interim?.isUnbroken && openFilesIn(this.#host, version).length === 0)) {
+      if (!isInPlace || (!order.interim?.isUnbroken && openFilesIn(this.#host, version).length === 0)) {
         this.#set(ino, undefined)
         this.#announce(view, [view.name, view.hidden, view.spare])
       } else if (view.displaced !== this.#displacedBy(view) || tree.lookup(tree.get(view.dir)!, view.spare) !== 0) {

@@ -18,7 +18,7 @@ import type { VersionEdits } from './version-edits.js'
 const TASK = 'whole-folders'
 const RETRY_MS = { first: 200, longest: 60_000 }
 
-export interface MixtureRemoverHost extends TidyingHost, Pick<FolderViewsHost, 'files'> {
+export interface MixtureRemoverHost extends TidyingHost, Pick<FolderViewsHost, 'files' | 'order'> {
   readonly replica: Replica
   readonly tree: Tree
   readonly tasks: Tasks

@@ -31,20 +31,23 @@ import type { Warnings } from '../util/warnings.js'
 import type { FolderList } from '../vfs/folder-list.js'
 import { CheckoutSaver, type CheckoutSaverHost, type Switch } from './checkout-saver.js'
 import type { ClosedMixtures } from './closed-mixtures.js'
-import { ArrivingChanges, LogChanges, passesOver, putsAside } from './folder-changes.js'
+import { ArrivingChanges, discards, LogChanges, putsAside } from './folder-changes.js'
 import { asideMixtureOf } from './folder-conflicts.js'
-import { openFilesIn } from './folder-views.js'
+import { filesInUse, openFilesIn, type FolderViewsHost } from './folder-views.js'
 import { followMove, saveVersion } from './save-version.js'
 import type { Transactions } from './transactions.js'
 import { nextOpOf } from './version-edits.js'
 
 const TASK = 'whole-folders'
+/** Without the examination, a merge would mix folders. So that is part of receiving, and only the saving can be suspended. */
+const EXAMINING = 'receiving'
+const SUSPENDED_POLL_MS = 1000
 const RETRY_MS = { first: 2000, longest: 300_000 }
 /** The other device's changes wait too, so after this time a version is saved in the middle of a transaction. */
 const MAX_TRANSACTION_WAIT_MS = 60_000
 const TRANSACTION_POLL_MS = 100
 
-export interface VersionSaverHost extends CheckoutSaverHost {
+export interface VersionSaverHost extends CheckoutSaverHost, Pick<FolderViewsHost, 'order'> {
   readonly tasks: Tasks
   readonly closedMixtures: ClosedMixtures
   readonly warnings: Warnings
@@ -98,20 +101,21 @@ export class VersionSaver implements MergeGate, MergeFollower {
       contexts.set(entry.inc, context)
       // The entries before it in the slice are not applied yet, so their changes would go unnoticed.
       const isRacing = [...taken].some(([inc, seq]) => inc !== entry.inc && seq > (context.get(inc) ?? 0))
-      const mayApply = tasks.run(TASK, () =>
+      const mayApply = tasks.run(EXAMINING, () =>
         isRacing && entry.ops.some((op) => arriving.foldersOf(op).length > 0)
           ? false
           : this.#examine(entry, context, arriving, folders),
       )
-      if (mayApply !== false && entry.ops.length > 0) taken.set(entry.inc, entry.seq)
-      return mayApply ?? true
+      if (mayApply && entry.ops.length > 0) taken.set(entry.inc, entry.seq)
+      return mayApply ?? false
     }
   }
 
   prepare(): Promise<void> | undefined {
     if (this.#due.size === 0) this.#waitingSinceMs = undefined
     if (this.#due.size + this.#dueCheckouts.size === 0 || this.#isClosed || this.#retry.isSet) return undefined
-    const { tasks, replica } = this.#host
+    const { tasks, replica, inbox } = this.#host
+    if (tasks.isSuspended(TASK)) return void this.#retry.after(SUSPENDED_POLL_MS, () => inbox.kick())
     const saving = (this.#saving ??= tasks
       .track(TASK, () => this.#saveAll([...this.#due], [...this.#dueCheckouts.values()]))
       .catch(() => {})
@@ -126,7 +130,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
   received({ inodes }: ChangeSet, arrived: readonly Arrived[]): void {
     const { tree, tasks, replica, clock, posix, closedMixtures } = this.#host
     if (!this.#isOn) return
-    tasks.run(TASK, () => {
+    tasks.run(EXAMINING, () => {
       for (const entry of arrived)
         for (const { ino, devices } of this.#mixing.get(entry) ?? [])
           closedMixtures.add(ino, { op: entry.inc * INO_HIGH + entry.first, devices })
@@ -165,8 +169,8 @@ export class VersionSaver implements MergeGate, MergeFollower {
   }
 
   get #isOn(): boolean {
-    const { replica, tasks } = this.#host
-    return replica.engine.ownLog !== undefined && replica.settings.keepsFoldersWhole && !tasks.isSuspended(TASK)
+    const { replica } = this.#host
+    return replica.engine.ownLog !== undefined && replica.settings.keepsFoldersWhole
   }
 
   /** While the log is held, no op can be written until the arriving entries have been applied. */
@@ -182,7 +186,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
     const { tree, replica } = this.#host
     if (entry.ops.length === 0 || this.#isOwn(entry.inc)) return true
     const unseen = this.#firstUnseenOps(entry, context)
-    if (unseen.size === 0 && this.#host.files.opened().next().done && this.#host.files.dirtyBytes === 0) return true
+    if (unseen.size === 0 && filesInUse(this.#host).next().done && this.#host.files.dirtyBytes === 0) return true
     const changersOf = (folder: number): number[] =>
       [...unseen].flatMap(([inc, from]) => (this.#changesOf(inc).hasChanged(folder, from, folders) ? inc : []))
     const mixed = new Set(entry.ops.flatMap((op) => arriving.removedFoldersOf(op)))
@@ -196,7 +200,8 @@ export class VersionSaver implements MergeGate, MergeFollower {
       const maySave = this.#mayWrite && folder.nlink > 0 && !this.#failed.has(folder.ino)
       const changers = changersOf(folder.ino)
       const isLeaving = changers.length > 0 || entry.ops.some((op) => putsAside(op, folder))
-      const counted = isLeaving ? 'open' : entry.ops.some((op) => passesOver(op, folder)) ? 'writable' : 'locked'
+      const isAtStake = entry.ops.some((op) => discards(tree, op, folder))
+      const counted = isLeaving ? 'open' : isAtStake ? 'writable' : 'locked'
       const isChanged = changers.some((inc) => this.#isOwn(inc)) || this.#isInUse(folder, folders, counted)
       if (maySave && (isChanged || this.#mustWaitFor(folder))) {
         this.#due.set(folder.ino, isChanged ? replica.log.deviceOf(entry.inc) : this.#due.get(folder.ino))
@@ -226,13 +231,14 @@ export class VersionSaver implements MergeGate, MergeFollower {
   /**
    * A program that holds a lock relies on the folder, even if it has not written anything yet. `counted` says which other
    * files count, unless the folder is a mixture already: all open ones if it is leaving its path in a conflict between
-   * other devices, and the writable ones if a resolution passes it over.
+   * other devices, and the writable ones if another device discards it.
    */
   #isInUse(folder: Inode, folders: WholeFolders, counted: 'locked' | 'writable' | 'open'): boolean {
-    const { files, tree, posix, closedMixtures } = this.#host
+    const { files, tree, posix, closedMixtures, order } = this.#host
     const level = closedMixtures.has(folder) ? 'locked' : counted
+    const isLocked = (ino: number): boolean => posix.views.to.isLocked(ino) || order.deviceLocks!.reserved.includes(ino)
     const counts = ({ ino }: Inode): boolean =>
-      level === 'open' || posix.views.to.isLocked(ino) || (level === 'writable' && files.find(ino)!.writers > 0)
+      level === 'open' || isLocked(ino) || (level === 'writable' && files.find(ino)!.writers > 0)
     const minor = new MinorFiles(tree)
     const isWork = (file: Inode): boolean =>
       file.nlink > 0 && folders.around(file.ino)?.ino === folder.ino && !minor.roleOf(file)

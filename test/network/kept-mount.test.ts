@@ -87,7 +87,9 @@ test('programs keep their own versions of a whole folder through a kill', async 
     await restarted(device, await killed(device))
     await work(3)
     t.is(await p.do(`again = ${lockFile}`, 'lock(again)'), 'EAGAIN')
-    await p.must('close(log)', 'close(again)', 'closerange(held, held + 1)', "chdir('/')")
+    await p.must('close(log)', 'close(again)', 'import time; time.sleep(0.5)')
+    t.is(await p.do(`path.isdir('${device.path(`db/tables/${device.name}1`)}')`), true, 'the lock alone keeps it there')
+    await p.must('closerange(held, held + 1)', "chdir('/')")
   }
   await sameTree(a, b)
   const contents = (await versions(a)).map(async (name) => {

@@ -1,5 +1,6 @@
 /** A program runs in a whole folder, without a lock, while two other devices change that folder at once. */
 import test, { type Assert } from 'brittle'
+import { dirname } from 'node:path'
 import type { SimDevice } from './devices/device.js'
 import { devicesWithDatabase } from './devices/scripted-databases.js'
 import { Process } from './devices/units/process.js'
@@ -74,22 +75,69 @@ test('a resolution on another device does not split the work of a program that h
   }
 })
 
-test('if its folder is deleted, an open file comes back in the nearest one that is left, unless it is a cache', async (t) => {
+test('deleting a version by hand does not move its program into another', async (t) => {
+  const { devices, ada, cyd, meet, timed, program, state, find } = await apart(t, 'update')
+  await meet(ada, cyd)
+  await meet(...devices)
+  const [own] = (await find(ada, 'state')).filter((path) => path.includes('(conflict, bob'))
+  await timed(ada.s.drive!.paths.rm(`/${dirname(own)}`, { recursive: true }))
+  await meet(...devices)
+  await timed(program.write(state, 0, 'later'))
+  t.is(String(await timed(program.readFile(`${APP}/state`))), 'later')
+})
+
+test('while saving is suspended, the changes that need it wait', async (t) => {
+  const { ada, cyd, meet, find } = await apart(t, 'read')
+  const { log } = ada.s.drive!.tasks
+  log.isSuspended = (task) => task === 'whole-folders'
+  await meet(ada, cyd)
+  t.alike(await find(ada, 'records/'), [`${APP}/records/ada`])
+  log.isSuspended = () => false
+  await meet(ada, cyd)
+  const records = await find(ada, 'records/')
+  t.is(new Set(records.map(dirname)).size, 2, records.join())
+})
+
+test('open files whose folders another device has deleted', async (t) => {
   const { devices, ada, meet, timed, program, find } = await apart(t, 'read')
   const other = new Process(ada, 1)
-  const names = ['CURRENT', 'LOCK', 'LOG']
-  await timed(other.mkdir(`${TOP}/db`))
-  for (const name of names) await timed(other.writeFile(`${TOP}/db/${name}`, 'create', 'old'))
+  const folders = ['plain', 'marked', 'db'].map((name) => `${TOP}/${name}`)
+  const written = ['plain/notes', 'marked/table', 'db/LOG'].map((name) => `${TOP}/${name}`)
+  const idle = ['marked/.dfs-whole', 'marked/index', 'db/CURRENT', 'db/LOCK'].map((name) => `${TOP}/${name}`)
+  await timed(Promise.all(folders.map((path) => other.mkdir(path))))
+  await timed(Promise.all([...written, ...idle].map((path) => other.writeFile(path, 'create', 'old'))))
   await meet(...devices)
-  const open = await timed(Promise.all(['CURRENT', 'LOG'].map((name) => program.open(`${TOP}/db/${name}`, 'update'))))
-  await timed(ada.s.drive!.paths.rm(`/${TOP}/db`, { recursive: true }))
+  const open = await timed(Promise.all(written.map((path) => program.open(path, 'update'))))
+  for (const path of folders) await timed(ada.s.drive!.paths.rm(`/${path}`, { recursive: true }))
   await meet(...devices)
-  for (const file of open) await timed(program.write(file, 0, 'new'))
+  await timed(Promise.all(open.map((file) => program.write(file, 0, 'new'))))
   await timed(program.exit())
   await meet(...devices)
-  t.alike(
-    (await find(ada, 'CURRENT')).map((path) => path.replace(/ \(.*/, '')),
-    [`${TOP}/CURRENT`],
-  )
-  t.alike(await find(ada, 'LOG'), [])
+  t.alike((await find(ada, 'notes')).map(dirname), [TOP], 'an ordinary one comes back in the nearest folder')
+  t.alike(await find(ada, 'marked/index'), [`${TOP}/marked/index`], 'a whole folder comes back whole')
+  t.alike(await find(ada, 'LOG'), [], 'a cache does not come back')
+})
+
+test('a file that the programs of two devices have removed stays private to each', async (t) => {
+  const { devices, meet, wait } = await devicesWithDatabase(t, ['ada', 'bob'])
+  const timed = async <T>(call: Promise<T>): Promise<T> => (await Promise.all([call, wait(2000)]))[0]
+  await timed(new Process(devices[0], 1).writeFile('scratch', 'create', 'old'))
+  await meet(...devices)
+  await meet()
+  const users = []
+  for (const device of devices) {
+    const program = new Process(device, 2)
+    const file = await timed(program.open('scratch', 'update'))
+    await timed(program.unlink('scratch'))
+    await timed(program.write(file, 0, device.name).then(() => program.fsync(file)))
+    users.push({ device, program, file })
+  }
+  await meet(...devices)
+  for (const { device, program, file } of users) {
+    await timed(program.write(file, 3, '!').then(() => program.fsync(file)))
+    t.is(String(await timed(program.read(file))), `${device.name}!`)
+    await timed(program.exit())
+  }
+  await meet(...devices)
+  t.alike(await devices[0].s.drive!.allConflicts.list(), [])
 })

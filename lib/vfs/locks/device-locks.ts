@@ -137,6 +137,11 @@ export class DeviceLocks {
     }
   }
 
+  /** The inodes whose locks programs got from an earlier daemon. Their handles fail, but the programs may go on by path. */
+  get reserved(): number[] {
+    return [...this.#reserved].flatMap(({ inos }) => inos)
+  }
+
   /**
    * Refuses all locks on these inodes, and on any file that stands for one of the `places`, here and to other devices.
    * Returns the function that ends this.

@@ -52,6 +52,8 @@ export class FileView {
   isDatabase = false
   /** The view is frozen, and the file in the tree does not descend from the frozen version. */
   isDiverged = false
+  /** A program here had removed the file when another device last wrote to it. */
+  wasRemovedHere = false
   /** `shown`: where programs look for the file. `home`: where the tree has it, or had it when the view froze. */
   #names: { shown: Place; home: Place } | undefined
   readonly #host: FileViewHost
@@ -77,6 +79,10 @@ export class FileView {
   }
   get isFrozen(): boolean {
     return this.clones.has('')
+  }
+  /** The clone of a file that was removed on purpose is never published. */
+  get isScratch(): boolean {
+    return this.wasRemovedHere && this.isFrozen && this.#names === undefined
   }
   get isOpen(): boolean {
     return (this.#host.files.find(this.#tree.nodes.inodeOf(this.node))?.opens ?? 0) > 0

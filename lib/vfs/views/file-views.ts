@@ -11,6 +11,7 @@ import type { Timers } from '../../clock.js'
 import type { ContentOp, Op } from '../../log/ops.js'
 import type { CausalEngine } from '../../order/causal/engine.js'
 import type { Arrived } from '../../order/engine.js'
+import { logOf } from '../../replica/concurrency.js'
 import type { ChangeSet } from '../../tree/changes.js'
 import { SHARED_MEMORY, splitSuffix, type Suffix } from '../../tree/companions.js'
 import { isConflictName, plainName } from '../../tree/conflict-name.js'
@@ -252,7 +253,10 @@ export class FileViews {
       for (const op of ops) {
         const ino = op.type === 'content' || op.type === 'unlink' ? op.ino : op.type === 'rename' ? op.over : 0
         if (!files.find(ino)?.writers) continue
-        if (op.type === 'content' || this.#noteRemoval(ino)) views.add(this.#viewOf(this.nodes.nodeOf(ino)))
+        if (op.type !== 'content' && !this.#noteRemoval(ino)) continue
+        const view = this.#viewOf(this.nodes.nodeOf(ino))
+        view.wasRemovedHere = this.#wasRemovedHere(ino)
+        views.add(view)
       }
     }
     const regained = this.#replays.ownJournalsIn(slice)
@@ -307,6 +311,7 @@ export class FileViews {
       return view?.isLocked && this.#guardReplay(view) ? replica.applyLocal({ ...op, ino: view.main!.ino }) : undefined
     }
     const { view, suffix, clone } = found
+    if (view.isScratch) return undefined
     if (suffix === SHARED_MEMORY || (suffix === '' ? this.#replays.replaysClone(view) : op.size === 0)) return undefined
     const original = clone.of?.inode
     if (op.appends && original && original.nlink > 0 && !view.isDiverged && view.clones.size === 1) {
@@ -344,6 +349,13 @@ export class FileViews {
       if (!replica.applier.order.to.openOp(main.version)) this.#tree.takeOver(main)
       return submit()
     })
+  }
+
+  #wasRemovedHere(ino: number): boolean {
+    const { tree, localLog } = this.#host.replica
+    const removal = tree.rows.orphan(ino)?.op
+    if (!removal || tree.rows.conflicts.has(ino) || this.#removedFrom.has(ino)) return false
+    return localLog.lineage.includes(logOf(removal))
   }
 
   /** Remembers the name of an open file that is about to lose it. Returns whether the file could come back there. */
@@ -505,7 +517,7 @@ export class FileViews {
   }
 
   #publish(view: FileView): void {
-    if (!view.isFrozen) return
+    if (!view.isFrozen || view.isScratch) return
     const { journal } = this.#host.replica
     try {
       view.publish()
