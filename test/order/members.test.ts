@@ -52,13 +52,14 @@ test('one with the read-only key, and one that only stores', { skip: !HAS_ETCD |
   }
   t.is(refusal, 'EROFS')
 
+  await until('it keeps a snapshot', async () => (await keeper.status()).snapshot)
+  mkdirSync(a.path('after the snapshot'))
   // The storage device must have everything that it will serve before its only source is unmounted.
   await until('the storage device has all', async () => {
     const { chunks, log } = await keeper.status()
     return chunks.owed === 0 && chunks.hereBytes > large.length && log.entries > 0
   })
   const address = await keeper.address()
-  await until('it keeps a snapshot', async () => (await keeper.status()).snapshot)
   const key = await a.ok('key')
   await a.unmount()
   await reader.unmount()
