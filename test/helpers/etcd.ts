@@ -28,6 +28,7 @@ export class EtcdCluster {
   readonly members: Member[] = []
   readonly #args: readonly string[]
   #scheme = 'http'
+  #lastError = ''
 
   constructor(t: Pick<Assert, 'teardown'>, args: readonly string[] = []) {
     this.dir = scratchDir(t)
@@ -42,7 +43,9 @@ export class EtcdCluster {
     for (let i = 0; i < count; i++)
       cluster.members.push({ name: `m${i}`, client: ports[i * 2], peer: ports[i * 2 + 1], child: null })
     for (let i = 0; i < count; i++) cluster.run(i)
-    await until('etcd answers', () => cluster.api('/v3/kv/range', { key: 'AA==' }))
+    await until('etcd answers', () => cluster.api('/v3/kv/range', { key: 'AA==' })).catch((cause: unknown) => {
+      throw new Error(`etcd has not started: ${cluster.#lastError}`, { cause })
+    })
     return cluster
   }
 
@@ -83,8 +86,9 @@ export class EtcdCluster {
         'error',
         ...this.#args,
       ],
-      { stdio: 'ignore' },
+      { stdio: ['ignore', 'ignore', 'pipe'] },
     )
+    m.child.stderr!.on('data', (text: Buffer) => (this.#lastError = text.toString()))
   }
 
   /** Kills a member with SIGKILL. */
