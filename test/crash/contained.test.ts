@@ -63,7 +63,7 @@ const PROVOKE: Record<Exclude<Task, 'receiving'>, (a: TestDevice, b: TestDevice)
   'merge-bases': (a) => writeTo(a, 'disputed'),
   'superseded-copies': (a) => writeTo(a, 'disputed'),
   'offline-work': (a, b) => Promise.all([writeTo(a), writeTo(b)]),
-  'whole-folders': (a, b) => Promise.all([writeTo(a), writeTo(b)]),
+  'whole-folders': (a) => writeTo(a, 'disputed'),
   mailboxes: (_, b) => b.dfs(['mailbox', 'sync']),
   alerts: (a) => writeTo(a),
   thumbnails: (_, b) => askOwn(b.store, 'GET', '/files/a.png?thumbnail=small'),
@@ -75,7 +75,7 @@ async function checkSuspension(t: Assert, task: Provoked, a: TestDevice, b: Faul
   if (task === 'backups') await b.ok('backup', 'add', 'usb', join(b.scratch, 'usb'))
   if (task === 'mailboxes') await b.ok('mailbox', 'add', 'usb', join(b.scratch, 'usb'))
   if (task === 'alerts') await b.ok('alerts', 'command', 'true')
-  if (task === 'merge-bases' || task === 'superseded-copies') {
+  if (['merge-bases', 'superseded-copies', 'whole-folders'].includes(task)) {
     await b.unmount()
     await b.dfs(['put', '-', '/disputed'], { input: 'by bert' })
     await writeTo(a, 'disputed')

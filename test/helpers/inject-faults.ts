@@ -40,7 +40,7 @@ const PLACES: Record<string, [string, string, string, ((args: unknown[]) => bool
   'merge-bases': ['lib/text-merge/common-ancestor', 'CommonAncestors', 'isConcurrent'],
   'superseded-copies': ['lib/vfs/superseded/name-changes', 'NameChanges', 'readEntry'],
   'offline-work': ['lib/offline-work/recent-ops', 'RecentOps', 'readEntry'],
-  'whole-folders': ['lib/tree/settings', 'Settings', 'get', () => activity.current === 'whole-folders'],
+  'whole-folders': ['lib/tree/minor-files', 'MinorFiles', 'copyOf', () => activity.current === 'whole-folders'],
   alerts: ['lib/alerts/mass-changes', 'MassChanges', 'received'],
   mailboxes: ['lib/mailbox/contents', 'Contents', 'survey'],
   'entries-posted': ['lib/backup/target', 'Target', 'put', isObject('entries')],
