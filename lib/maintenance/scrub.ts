@@ -301,6 +301,7 @@ export class Scrubber {
   #end({ beganMs, chunks, bytes, found, mended }: Pass): void {
     this.#last = { beganMs, endedMs: Math.floor(this.#p.clock.nowMs()), chunks, bytes, found, mended }
     this.#pass = undefined
+    this.#isSaved = false
     this.#save()
   }
 

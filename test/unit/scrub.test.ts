@@ -345,3 +345,13 @@ test('the paths of many chunks: every name, with names of names, in one go', asy
   for (const { num } of spotsOf(drive.dir)) drive.chunks.bad.add(num)
   t.alike((await drive.repair.repairProgress.danger()).paths, ['/top', ...names].sort())
 })
+
+test('the end of a pass is saved although its progress was saved during the check of the metadata', async (t) => {
+  const drive = await openDrive(t, { '/file': 3000 })
+  const kept = () => JSON.parse(String(drive.db.getMeta('scrub')))
+  // The first tick saves the progress.
+  const checkMetadata = async () => void (await until('the progress is saved', () => kept().sinceMs !== undefined))
+  const scrubber = await scrubberOf(t, drive, { checkMetadata })
+  const { endedMs } = await scrubber.run()
+  t.is(kept().last?.endedMs, endedMs)
+})
