@@ -112,15 +112,10 @@ export class CheckoutSaver {
     const { tree } = host
     const [gitDir, top] = [tree.get(ino), tree.get(this.#tops.get(op) ?? 0)]
     if (!this.#tops.has(op) || !gitDir?.nlink || !top?.nlink) return this.#findTop(gitDir, op)
-    const branch = await headInStack(host, inodeBelow(tree, gitDir, `reftable/${TABLES_LIST}`))
+    const branch = await headInStack(host, inodeBelow(tree, gitDir, `reftable/${TABLES_LIST}`)).catch(ifUnreadable)
     const checkout = { gitDir: folderId(tree, gitDir), switched: op % INO_HIGH, branch, isRestored: false }
     const saved = await saveCheckout(host, { top, gitDir }, checkout, rival, (copy) => hiddenName(tree, copy))
     this.#saved.set(op, saved)
-  }
-
-  /** Lets changes be merged without a version. */
-  skip({ op }: Switch): void {
-    this.#tops.set(op, 0)
   }
 
   async #findTop(gitDir: Inode | undefined, op: number): Promise<void> {
@@ -131,12 +126,8 @@ export class CheckoutSaver {
     const isKnown = this.#tops.has(op)
     this.#tops.set(op, 0)
     if (isKnown || !gitDir?.nlink) return
-    try {
-      const top = await new WorkTrees(this.#host).topOf(gitDir)
-      if (top && !isInSavedVersion(tree, top)) this.#tops.set(op, top.ino)
-    } catch (error) {
-      if (!isDfsError(error)) throw error
-    }
+    const top = await new WorkTrees(this.#host).topOf(gitDir).catch(ifUnreadable)
+    if (top && !isInSavedVersion(tree, top)) this.#tops.set(op, top.ino)
   }
 
   /** Whether this device has a version from the op `from` on. Another one would be a copy of a mixture. */
@@ -161,4 +152,10 @@ export class CheckoutSaver {
 function foldersOf(tree: SaveVersionHost['tree'], op: Op): number[] {
   if (op.type === 'content') return [tree.get(op.ino)?.parent ?? 0]
   return op.type === 'rename' ? [op.parent, op.newParent] : 'parent' in op ? [op.parent] : []
+}
+
+/** A file of git's that is too large, or that only an absent device has, counts as malformed. Waiting might never end. */
+function ifUnreadable(error: unknown): undefined {
+  if (!isDfsError(error)) throw error
+  return undefined
 }

@@ -7,7 +7,7 @@
  * changes of either side outside the folder. A write through a hard link from outside may not count as a change.
  * Looking does count in a resync, with Mercurial's `dirstate-v2`, and if `jj st` finds edits, which it commits.
  */
-import { isDfsError } from '../errors.js'
+import { isDfsError, type DfsError } from '../errors.js'
 import type { Tasks } from '../faults/tasks.js'
 import { foldersUpFrom } from '../git/directories.js'
 import { INO_HIGH, type FactualOp } from '../log/ops.js'
@@ -67,8 +67,6 @@ export class VersionSaver implements MergeGate, MergeFollower {
   /** The checkouts to save, by git directory, each with the device whose change is waiting. */
   readonly #dueCheckouts = new Map<number, { change: Switch; rival: Buffer }>()
   readonly #checkouts: CheckoutSaver
-  /** The folders that could not be saved for another reason than space. Their changes are merged anyway. */
-  readonly #failed = new Set<number>()
   readonly #retry: Alarm
   readonly #backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest)
   #saving: Promise<void> | undefined
@@ -85,10 +83,10 @@ export class VersionSaver implements MergeGate, MergeFollower {
   }
 
   check(): ((entry: Arrived) => boolean) | undefined {
-    const { replica, tasks, tree } = this.#host
+    const { replica, tasks, tree, warnings } = this.#host
     this.#due.clear()
     this.#dueCheckouts.clear()
-    if (!this.#isOn) return undefined
+    if (!this.#isOn) return void warnings.clear(TASK)
     const folders = new WholeFolders(tree)
     const arriving = new ArrivingChanges(tree, folders)
     const contexts = new Map<number, Vector>()
@@ -113,8 +111,9 @@ export class VersionSaver implements MergeGate, MergeFollower {
 
   prepare(): Promise<void> | undefined {
     if (this.#due.size === 0) this.#waitingSinceMs = undefined
-    if (this.#due.size + this.#dueCheckouts.size === 0 || this.#isClosed || this.#retry.isSet) return undefined
-    const { tasks, replica, inbox } = this.#host
+    if (this.#isClosed || this.#retry.isSet) return undefined
+    const { tasks, replica, inbox, warnings } = this.#host
+    if (this.#due.size + this.#dueCheckouts.size === 0) return void warnings.clear(TASK)
     if (tasks.isSuspended(TASK)) return void this.#retry.after(SUSPENDED_POLL_MS, () => inbox.kick())
     const saving = (this.#saving ??= tasks
       .track(TASK, () => this.#saveAll([...this.#due], [...this.#dueCheckouts.values()]))
@@ -197,7 +196,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
     let isHeld = switches.length > 0
     for (const folder of new Set(entry.ops.flatMap((op) => arriving.foldersOf(op)))) {
       if (this.#isOutOfUse(folder)) continue
-      const maySave = this.#mayWrite && folder.nlink > 0 && !this.#failed.has(folder.ino)
+      const maySave = this.#mayWrite && folder.nlink > 0
       const changers = changersOf(folder.ino)
       const isLeaving = changers.length > 0 || entry.ops.some((op) => putsAside(op, folder))
       const isAtStake = entry.ops.some((op) => discards(tree, op, folder))
@@ -288,35 +287,28 @@ export class VersionSaver implements MergeGate, MergeFollower {
       const folder = tree.get(ino)
       if (!folder?.nlink) continue
       if (this.#mustWaitFor(folder)) return void this.#retry.after(TRANSACTION_POLL_MS, () => inbox.kick())
-      if (rival && !(await this.#attempt(saveVersion(this.#host, folder, rival), () => this.#failed.add(ino)))) return
+      if (rival && !(await this.#attempt(saveVersion(this.#host, folder, rival)))) return
     }
     for (const { change, rival } of checkouts)
-      if (!(await this.#attempt(this.#checkouts.prepare(change, rival), () => this.#checkouts.skip(change)))) return
+      if (!(await this.#attempt(this.#checkouts.prepare(change, rival)))) return
     this.#backoff.reset()
     warnings.clear(TASK)
   }
 
-  /** Returns false if the save has to be repeated later. */
-  async #attempt(saving: Promise<void>, giveUp: () => void): Promise<boolean> {
+  /** Returns false if the save has to be repeated later. Whatever the cause, a merge without it would mix the folder. */
+  async #attempt(saving: Promise<void>): Promise<boolean> {
     const { warnings, inbox } = this.#host
     try {
       await saving
+      return true
     } catch (error) {
       if (!isDfsError(error)) throw error
       if (this.#isClosed) return false
-      if (error.code === 'ENOSPC')
-        warnings.set(
-          TASK,
-          'changes from other devices are waiting, because a folder in conflict has to be saved first and the disk is full',
-        )
-      if (error.code === 'ENOSPC' || error.code === 'EINTR') {
-        this.#retry.after(error.code === 'ENOSPC' ? this.#backoff.next() : TRANSACTION_POLL_MS, () => inbox.kick())
-        return false
-      }
-      giveUp()
-      process.emitWarning(`cannot save this device's version of a folder before a merge (${error.code})`)
+      const isFailure = error.code !== 'EINTR'
+      if (isFailure) warnings.set(TASK, waitingText(error))
+      this.#retry.after(isFailure ? this.#backoff.next() : TRANSACTION_POLL_MS, () => inbox.kick())
+      return false
     }
-    return true
   }
 
   #mustWaitFor(folder: Inode): boolean {
@@ -326,4 +318,11 @@ export class VersionSaver implements MergeGate, MergeFollower {
     this.#waitingSinceMs ??= timers.nowMs()
     return timers.nowMs() - this.#waitingSinceMs < MAX_TRANSACTION_WAIT_MS
   }
+}
+
+function waitingText({ code, message }: DfsError): string {
+  const waiting = 'changes from other devices are waiting, because a folder in conflict has to be saved first and'
+  return code === 'ENOSPC'
+    ? `${waiting} the disk is full`
+    : `${waiting} that fails: ${message}. To merge it file by file instead, run "dfs config set whole-folders off"`
 }

@@ -1,6 +1,8 @@
 /** A program runs in a whole folder, without a lock, while two other devices change that folder at once. */
 import test, { type Assert } from 'brittle'
 import { dirname } from 'node:path'
+import { mock } from 'node:test'
+import { FolderCopy, must } from '../../lib/whole-folders/folder-copy.js'
 import type { SimDevice } from './devices/device.js'
 import { devicesWithDatabase } from './devices/scripted-databases.js'
 import { Process } from './devices/units/process.js'
@@ -96,6 +98,25 @@ test('while saving is suspended, the changes that need it wait', async (t) => {
   await meet(ada, cyd)
   const records = await find(ada, 'records/')
   t.is(new Set(records.map(dirname)).size, 2, records.join())
+})
+
+test('while saving fails, the changes that need it wait, and the status says why', async (t) => {
+  for (const remedy of ['repair', 'setting']) {
+    const { ada, cyd, meet, find } = await apart(t, 'read')
+    const { warnings, replica } = ada.s.drive!
+    const refusal = mock.method(FolderCopy.prototype, 'advance', () => must('EMLINK'))
+    t.teardown(() => refusal.mock.restore())
+    await meet(ada, cyd)
+    t.alike(await find(ada, 'records/'), [`${APP}/records/ada`])
+    t.ok(/are waiting.*EMLINK/.test(warnings.all.join()), warnings.all.join())
+    if (remedy === 'repair') refusal.mock.restore()
+    else replica.settings.set('whole-folders', 'off')
+    for (let n = 0; n < 3; n++) await meet(ada, cyd)
+    const records = await find(ada, 'records/')
+    t.is(records.length, 2)
+    t.is(new Set(records.map(dirname)).size, remedy === 'repair' ? 2 : 1, records.join())
+    t.alike(warnings.all, [])
+  }
 })
 
 test('open files whose folders another device has deleted', async (t) => {
