@@ -102,7 +102,8 @@ export class Replay implements IntentReplay {
       for (const ino of named) this.#named.set(ino, [...(this.#named.get(ino) ?? []), number])
     }
     this.#damage = damage
-    if (damage) this.#salvage(damage, !isRedoDamaged && !replica.heldOps.inherited)
+    // After a power cut, programs rely on the order of their changes: a file that marks a step as done must not outlast the step.
+    if (damage) this.#salvage(damage, damage.isSameBoot && !isRedoDamaged && !replica.heldOps.inherited)
     return this.#lost?.redo
   }
 

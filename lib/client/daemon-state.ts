@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import type { Task } from '../api/faults.js'
 import type { HttpRequest } from './http-request.js'
 import type { MountRequest } from './mounting.js'
+import { bootId } from '../util/boot-id.js'
 import { readNote, writeNote } from '../util/note-file.js'
 import { rootsSecret, STATE_FILE, supervisedStore } from './supervisor.js'
 import { ownerForRoot, rmSync } from '../util/store-fs.js'
@@ -91,5 +92,5 @@ function proofOf({ keeper, mounts, servers }: DaemonState): string | undefined {
 
 function originOf(store: string): string {
   const { dev, ino } = statSync(store, { bigint: true })
-  return `${readNote('/proc/sys/kernel/random/boot_id').trim()} ${dev}:${ino}`
+  return `${bootId()} ${dev}:${ino}`
 }

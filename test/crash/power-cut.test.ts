@@ -21,6 +21,7 @@ import { brokenPromises, Writer } from '../helpers/history.js'
 import { IS_LONG } from '../helpers/long.js'
 import { randomOf, type LossyOptions, type Survival, type Survived } from '../helpers/lossyfs.js'
 import { dfs, isAlive, kill, processesOf } from '../helpers/mount.js'
+import { rebootedEnv } from '../helpers/reboot.js'
 import { sleep } from '../helpers/run.js'
 
 const ROUNDS = Number(process.env.DFS_ROUNDS ?? (IS_LONG ? 20 : 4))
@@ -138,8 +139,9 @@ async function machine(t: Assert, { hasPlace, ...options }: LossyOptions & { has
     forked.send(message)
     return answerOf(forked)
   }
+  let env = {}
   const ok = async (...args: string[]) => {
-    const ran = await dfs(['--store', store, ...args], { cwd: scratch })
+    const ran = await dfs(['--store', store, ...args], { cwd: scratch, env })
     if (ran.code !== 0) throw new Error(`dfs ${args.join(' ')}: exit code ${ran.code}\n${ran.stderr}${ran.stdout}`)
     return ran.stdout
   }
@@ -149,12 +151,15 @@ async function machine(t: Assert, { hasPlace, ...options }: LossyOptions & { has
     disk: {
       killDaemon,
       /** Whatever becomes of it. */
-      collect: () => dfs(['--store', store, 'gc', '--free-history'], { cwd: scratch }),
+      collect: () => dfs(['--store', store, 'gc', '--free-history'], { cwd: scratch, env }),
       cut: () => ask('cut'),
-      restore: (survival: Survival) => ask({ restore: survival }) as Promise<Survived>,
+      restore(survival: Survival) {
+        env = rebootedEnv()
+        return ask({ restore: survival }) as Promise<Survived>
+      },
       /** The problems, in words. */
       async fsck(): Promise<string> {
-        const { code, stdout, stderr } = await dfs(['--store', store, 'fsck', '--data', '--quiet'], { cwd: scratch })
+        const { code, stdout, stderr } = await dfs(['--store', store, 'fsck', '--data', '--quiet'], { cwd: scratch, env })
         return code === 0 ? '' : `exit code ${code}: ${stdout.slice(0, 2000)}${stderr}`
       },
     },

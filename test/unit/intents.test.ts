@@ -18,6 +18,7 @@ import { contentOf, make, OWNER } from '../helpers/cut-store.js'
 import { DyingDrive } from '../helpers/dying-drive.js'
 import { setKnobs } from '../helpers/knobs.js'
 import { longTest } from '../helpers/long-test.js'
+import { reboot } from '../helpers/reboot.js'
 import { scratchDir } from '../helpers/scratch.js'
 import { until } from '../helpers/until.js'
 
@@ -331,6 +332,16 @@ for (const isShared of [false, true]) {
     t.alike((await d.fsck({ data: true })).problems, [])
   })
 }
+
+test('after a restart of the machine, a gap in the ring keeps no change that came after a lost one', async (t) => {
+  const { drive: d } = await openDamaged(t, (ring) => {
+    ring.fill(0, RING_START + 1800, RING_START + 4000)
+    t.teardown(reboot())
+  })
+  t.alike(await namesIn(d), ['f0', 'f1', 'old'])
+  t.ok((await warningOf(d))?.includes('/f9'), await warningOf(d))
+  t.alike((await d.fsck({ data: true })).problems, [])
+})
 
 test('damage from before the last commit costs only the files that were written by then', async (t) => {
   const dying = await DyingDrive.create(t)

@@ -5,14 +5,23 @@
  */
 import { createHash } from 'node:crypto'
 import { intentSealer, LENGTH_BYTES, openIntent, RECORD_OVERHEAD_BYTES, type IntentSealer } from '../../seal/intents.js'
+import { bootId } from '../../util/boot-id.js'
 import type { Note } from './note.js'
 import type { RingFile } from './ring-file.js'
 import { RING_START, type Place, type Run } from './ring.js'
 
 const FIELD_BYTES = 6
-const PLAIN_BYTES = 3 * FIELD_BYTES
+const BOOT_AT = 3 * FIELD_BYTES
+const PLAIN_BYTES = BOOT_AT + FIELD_BYTES
 const MARK_BYTES = PLAIN_BYTES + RECORD_OVERHEAD_BYTES
 export const END_MARK_AT = RING_START - 64
+
+export interface AcknowledgedEnd {
+  /** The place after the last acknowledged record. */
+  next: Place
+  /** Whether the machine has run since, so that the ring cannot have lost a write to a power cut. */
+  isSameBoot: boolean
+}
 
 export class EndMark {
   readonly #file: RingFile
@@ -23,6 +32,7 @@ export class EndMark {
   constructor(file: RingFile, runKey: Buffer) {
     this.#file = file
     this.#sealer = intentSealer(keyOf(runKey), file.addon)
+    bootHash().copy(this.#plain, BOOT_AT)
   }
 
   /** `next` is the place after the last record, and `commit` the number of the last commit before that record. */
@@ -37,21 +47,23 @@ export class EndMark {
   }
 }
 
-/**
- * The place after the last acknowledged record. Undefined if the mark is torn or missing, or if a power cut has left it
- * older or newer than the index.
- */
-export function acknowledgedEnd(file: RingFile, note: Note, runs: readonly Run[]): Place | undefined {
+/** Undefined if the mark is torn or missing, or if a power cut has left it older or newer than the index. */
+export function acknowledgedEnd(file: RingFile, note: Note, runs: readonly Run[]): AcknowledgedEnd | undefined {
   const sealed = file.read(END_MARK_AT + LENGTH_BYTES, MARK_BYTES - LENGTH_BYTES)
   for (const [i, { cipher, key }] of runs.entries()) {
     const plain = openIntent(cipher, keyOf(key), 0, sealed)
     if (!plain) continue
     const [number, at, commit] = [0, 1, 2].map((field) => plain.readUIntLE(field * FIELD_BYTES, FIELD_BYTES))
-    if (commit <= note.commit && number > note.last && number <= (runs[i + 1]?.first ?? Infinity)) return { number, at }
+    if (commit <= note.commit && number > note.last && number <= (runs[i + 1]?.first ?? Infinity))
+      return { next: { number, at }, isSameBoot: plain.subarray(BOOT_AT).equals(bootHash()) }
   }
   return undefined
 }
 
 function keyOf(runKey: Buffer): Buffer {
   return createHash('sha256').update('dfs intent end').update(runKey).digest()
+}
+
+function bootHash(): Buffer {
+  return createHash('sha256').update(bootId()).digest().subarray(0, FIELD_BYTES)
 }

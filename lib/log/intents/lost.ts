@@ -49,6 +49,8 @@ export interface RingDamage {
   behind: LostIntents
   /** The inodes that may lack a change from before the last commit. */
   incomplete: number[]
+  /** Otherwise the gap may be a page that a power cut has kept from the disk, while it took later ones. */
+  isSameBoot: boolean
 }
 
 /** `redo` is the number of the last record in the redo file. `lost` is undefined if the ring must not be used. */
@@ -58,7 +60,7 @@ export function lostIntents(
   runs: readonly Run[],
   redo: number,
 ): { lost: LostIntents | undefined; damage: RingDamage | undefined } {
-  const end = acknowledgedEnd(file, note, runs)
+  const { next: end, isSameBoot = false } = acknowledgedEnd(file, note, runs) ?? {}
   const scan = new RingScan(file, runs, end)
   const before = collect(scan.from(note.tail), note)
   const ifUsable = (found: LostIntents): LostIntents | undefined =>
@@ -69,13 +71,16 @@ export function lostIntents(
   const behind = { ...collect(records, note), next: end }
   const first = (records[0]?.place ?? end).number
   if (first > note.last + 1 || !ifUsable(behind))
-    return { lost: ifUsable(before), damage: { before, behind, incomplete: note.still.map(([, , ino]) => ino) } }
+    return {
+      lost: ifUsable(before),
+      damage: { before, behind, incomplete: note.still.map(([, , ino]) => ino), isSameBoot },
+    }
   // The index has the ops of the damaged records, so only files whose unflushed changes began by then are affected.
   const incomplete = new Set(note.still.flatMap(([, from, ino]) => (from < first ? [ino] : [])))
   const nothing = { ...behind, ops: [], files: [] }
   return {
     lost: { ...behind, files: behind.files.filter(({ ino }) => !incomplete.has(ino)) },
-    damage: { before: nothing, behind: nothing, incomplete: [...incomplete] },
+    damage: { before: nothing, behind: nothing, incomplete: [...incomplete], isSameBoot },
   }
 }
 
