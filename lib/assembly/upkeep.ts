@@ -48,6 +48,7 @@ import { savedVersions } from '../whole-folders/folder-conflicts.js'
 import { FolderViews } from '../whole-folders/folder-views.js'
 import { MinorCopies, stateLimitOf } from '../whole-folders/minor-copies.js'
 import { MixtureRemover } from '../whole-folders/mixture-remover.js'
+import { ProvisionalVersions } from '../whole-folders/provisional-versions.js'
 import { Transactions } from '../whole-folders/transactions.js'
 import { VersionEdits } from '../whole-folders/version-edits.js'
 import { VersionSaver } from '../whole-folders/version-saver.js'
@@ -240,6 +241,7 @@ export function openUpkeep(
     folderViews,
     checkoutJudge,
     life.own('intake', new MixtureRemover(folders)),
+    life.own('intake', new ProvisionalVersions(folders)),
     minorCopies,
     new DoubtfulLines(below),
   ])

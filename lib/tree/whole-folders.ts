@@ -25,6 +25,8 @@ export interface VersionNote {
   includes?: Record<string, number> | undefined
   /** A resolution has kept this version. */
   isChosen?: boolean | undefined
+  /** Present if it was made only for a program that was using the folder `of`. It has a `digest` until that has ended. */
+  provisional?: { of: string; digest?: string } | undefined
   /** Present for a version of a git checkout, whose work tree is `mixed`. */
   checkout?: CheckoutNote | undefined
 }
@@ -62,7 +64,9 @@ export function versionNoteOf(tree: Tree, folder: Inode): VersionNote | undefine
 function noteIn(value: Buffer | null | undefined): VersionNote | undefined {
   if (!value) return undefined
   try {
-    const { savedMs, mixed, rival, includes, isChosen, checkout } = JSON.parse(value.toString()) as VersionNote
+    const { savedMs, mixed, rival, includes, isChosen, provisional, checkout } = JSON.parse(
+      value.toString(),
+    ) as VersionNote
     const isTime = typeof savedMs === 'number' && Math.abs(savedMs) < 8e15
     if (!isTime || typeof mixed !== 'string' || typeof rival !== 'string') return undefined
     if (checkout?.absentees !== undefined && !Array.isArray(checkout.absentees)) return undefined
@@ -74,6 +78,7 @@ function noteIn(value: Buffer | null | undefined): VersionNote | undefined {
       rival,
       includes: includes ?? undefined,
       isChosen: isChosen === true,
+      provisional: typeof provisional?.of === 'string' ? provisional : undefined,
       checkout: checkout ?? undefined,
     }
   } catch {
@@ -127,8 +132,24 @@ export function kindOf(tree: Tree, folder: Inode): WholeFolderKind | undefined {
   return unit.kind === 'whole' ? unit.what : undefined
 }
 
+/** The folders in which a file has a name. A removed file counts where it was last. */
+export function parentsOf(tree: Tree, file: Inode): number[] {
+  return file.nlink > 1 && !file.isDir ? tree.rows.namesOf(file).map(({ parent }) => parent) : [file.parent]
+}
+
+/** Whether a file has a name in or below a folder. */
+export function liesIn(tree: Tree, file: Inode, folder: Inode): boolean {
+  return file.nlink > 0 && parentsOf(tree, file).some((dir) => tree.isWithin(tree.get(dir)!, folder))
+}
+
 export class WholeFolders extends TreeUnits {
   readonly #systemFolder = new SystemFolder(this.tree)
+
+  /** Like `around`, for all names of a file. */
+  allAround(ino: number): Inode[] {
+    const inode = this.tree.get(ino)
+    return (inode?.isDir ? [ino] : inode ? parentsOf(this.tree, inode) : []).flatMap((dir) => this.around(dir) ?? [])
+  }
 
   /** The whole folder that is or contains an inode, unless it is in a snapshot. */
   around(ino: number): Inode | undefined {

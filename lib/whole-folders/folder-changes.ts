@@ -2,15 +2,26 @@
 import { isTidying } from '../log/facts.js'
 import { S_IFDIR, S_IFMT } from '../log/fields.js'
 import { INO_HIGH, isFactual, type Op, type RenameOp, type UnlinkOp, type XattrOp } from '../log/ops.js'
+import { logOf } from '../replica/concurrency.js'
 import type { Replica } from '../replica/replica.js'
+import { splitSuffix } from '../tree/companions.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { folderName } from '../tree/tree-units.js'
-import { isPutAside, isUndecided, kindOf, noteWrittenBy, type WholeFolders } from '../tree/whole-folders.js'
+import {
+  isPutAside,
+  isUndecided,
+  kindOf,
+  noteWrittenBy,
+  versionNoteOf,
+  type WholeFolders,
+} from '../tree/whole-folders.js'
 import { isMarker, REFTABLES, wholeFolderKind } from '../tree/whole-folder-kinds.js'
 import { MinorFiles } from '../tree/minor-files.js'
 import { recentOp } from './version-edits.js'
+
+const TEMPORARY_SEC = 60
 
 /** The inodes in or at which an op changes what programs read. dfs tidies up conflict copies by itself. */
 function placesOf(tree: Tree, op: Op): number[] {
@@ -39,12 +50,24 @@ export function putsAside(op: Op, folder: Inode): boolean {
   return op.type === 'rename' && op.ino === folder.ino && isForVersion(op) && isPutAside(op.newName)
 }
 
-/** Whether an op deletes a folder, begins to delete a version beside the path, or passes the folder over in a resolution. */
-export function discards(tree: Tree, op: Op, folder: Inode): boolean {
+/** Whether an op may begin to delete a folder, or passes the folder over in a resolution. `inc` is its log. */
+export function discards(tree: Tree, op: Op, inc: number, folder: Inode): boolean {
   if (op.type === 'rename') return op.ino === folder.ino && isForVersion(op) && !op.newName.equals(plainName(op.name))
   if (op.type !== 'unlink' || isTidying(op)) return false
-  const parent = isConflictName(folderName(tree, folder)) ? tree.get(op.parent) : undefined
-  return op.ino === folder.ino || (parent !== undefined && parent.nlink > 0 && tree.isWithin(parent, folder))
+  if (op.ino === folder.ino) return true
+  const [parent, removed] = [tree.get(op.parent), tree.get(op.ino)]
+  if (!parent?.nlink || !tree.isWithin(parent, folder)) return false
+  if (isConflictName(folderName(tree, folder))) return true
+  // Programs that take turns remove their own journals and temporary files.
+  const isTemporary = !removed || (logOf(op.ino) === inc && op.time.sec - removed.mtime < TEMPORARY_SEC)
+  return !isTemporary && !splitSuffix(op.name).suffix
+}
+
+/** The version of a folder in conflict that a user moves with this op, unless the move chooses it. */
+export function versionMovedBy(tree: Tree, op: Op): Inode | undefined {
+  const moved = op.type === 'rename' && !op.facts?.reason ? tree.get(op.ino) : undefined
+  if (!moved?.nlink || isChoice(op) || !versionNoteOf(tree, moved) || !kindOf(tree, moved)) return undefined
+  return isUndecided(tree, moved) || isConflictName(folderName(tree, moved)) ? moved : undefined
 }
 
 /** Use it only while the tree does not change. */
@@ -77,9 +100,10 @@ export class ArrivingChanges {
       const moved = tree.get(op.ino)
       if (moved?.isDir && !folderName(tree, moved).equals(op.newName)) places.push(op.ino)
     }
-    const folders = places.flatMap(
-      (ino) => this.folders.around(ino) ?? this.folders.around(this.#successorOf(ino)) ?? [],
-    )
+    const folders = places.flatMap((ino) => {
+      const around = this.folders.allAround(ino)
+      return around.length > 0 ? around : this.folders.allAround(this.#successorOf(ino))
+    })
     return folders.length > 0 && isMinor(tree, this.#minor, op, here) ? [] : folders
   }
 
@@ -141,7 +165,7 @@ export class LogChanges {
       if (this.#deletesWholeFolder(op)) this.#last.set(op.ino, this.#to)
       // Choosing a version counts as a change, so that the opposite choice on another device cannot delete it.
       const places = isChoice(op) ? [op.ino] : placesOf(tree, op)
-      const changed = places.flatMap((ino) => folders.around(ino) ?? [])
+      const changed = places.flatMap((ino) => folders.allAround(ino))
       if (changed.length === 0 || isMinor(tree, minor, op)) continue
       for (const { ino } of changed) this.#last.set(ino, this.#to)
     }

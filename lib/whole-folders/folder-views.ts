@@ -9,11 +9,11 @@ import type { OrderServices } from '../order-services/order-services.js'
 import type { MergeFollower } from '../replica/after-merge.js'
 import type { Replica } from '../replica/replica.js'
 import type { ChangeSet } from '../tree/changes.js'
-import { conflictName, isConflictName } from '../tree/conflict-name.js'
+import { conflictName, isConflictName, plainName } from '../tree/conflict-name.js'
 import { INO_HIGH, type Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { folderName } from '../tree/tree-units.js'
-import { versionNoteOf } from '../tree/whole-folders.js'
+import { folderId, liesIn, versionNoteOf } from '../tree/whole-folders.js'
 import { Alarm } from '../util/alarm.js'
 import type { FolderList } from '../vfs/folder-list.js'
 import type { ShownFolders } from '../vfs/posix-ports.js'
@@ -25,7 +25,7 @@ const STORED = 'shown_folders'
 
 export interface FolderViewsHost {
   readonly tree: Tree
-  readonly replica: Pick<Replica, 'db' | 'journal'>
+  readonly replica: Pick<Replica, 'db' | 'journal' | 'members'>
   readonly order: Pick<OrderServices, 'interim' | 'deviceLocks'>
   readonly timers: Timers
   readonly files: Pick<Files, 'opened'>
@@ -58,11 +58,7 @@ export function* filesInUse({ tree, files, order }: UseHost): Generator<Inode> {
 }
 
 export function openFilesIn(host: UseHost, folder: Inode): Inode[] {
-  const { tree } = host
-  return [...filesInUse(host)].flatMap((inode) => {
-    const parent = inode.nlink > 0 && tree.get(inode.parent)
-    return parent && tree.isWithin(parent, folder) ? inode : []
-  })
+  return [...filesInUse(host)].filter((file) => liesIn(host.tree, file, folder))
 }
 
 export class FolderViews implements ShownFolders, MergeFollower {
@@ -139,6 +135,15 @@ export class FolderViews implements ShownFolders, MergeFollower {
     this.#set(to.ino, view)
   }
 
+  /** Programs have gone on from a folder that stays where it is to a copy beside it. */
+  showInstead(folder: Inode, copy: Inode): void {
+    const former = this.#views.get(folder.ino)
+    this.#views.delete(folder.ino)
+    const view = this.#place(copy, former?.name ?? folderName(this.#host.tree, folder))
+    this.#announce(view, [view.hidden, view.spare, ...(former ? [former.hidden, former.spare] : [])])
+    this.#alarm.after(POLL_MS, () => this.update())
+  }
+
   /** Ends the views that no program needs any more, and keeps the spare names of the others right. */
   update(): void {
     const { tree, order } = this.#host
@@ -170,13 +175,17 @@ export class FolderViews implements ShownFolders, MergeFollower {
 
   /** Shows a version under `name`, and finds a free name for the folder that has it. */
   #place(version: Inode, name: Buffer): View {
-    const { tree } = this.#host
+    const { tree, replica } = this.#host
     const dir = tree.get(version.parent)!
     const displaced = tree.lookup(dir, name)
     const other = tree.get(displaced) ?? version
     const savedSec = (versionNoteOf(tree, other)?.savedMs ?? other.mtime * 1000) / 1000
-    const device = tree.rows.author(Math.floor(other.ino / INO_HIGH))
-    const spare = conflictName(name, device, savedSec, (one) => tree.lookup(dir, one) !== 0)
+    const note = versionNoteOf(tree, version)
+    // The folder that a provisional version was made of has the other device's changes, whoever has created it.
+    const isRivals = note?.provisional?.of === folderId(tree, other)
+    const rival = isRivals ? replica.members.author(Buffer.from(note.rival, 'hex'))?.name : undefined
+    const device = rival ?? tree.rows.author(Math.floor(other.ino / INO_HIGH))
+    const spare = conflictName(plainName(name), device, savedSec, (one) => tree.lookup(dir, one) !== 0)
     const view = { dir: dir.ino, name, hidden: folderName(tree, version), spare, displaced }
     this.#set(version.ino, view)
     return view

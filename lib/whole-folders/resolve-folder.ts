@@ -9,7 +9,7 @@ import { conflictName, isConflictName, markedName } from '../tree/conflict-name.
 import type { Inode } from '../tree/inode.js'
 import { folderName } from '../tree/tree-units.js'
 import { REFTABLES } from '../tree/whole-folder-kinds.js'
-import { isUndecided, MIXED_MARK, REPLACED_MARK, versionNoteOf, versionNoteOp } from '../tree/whole-folders.js'
+import { isUndecided, liesIn, MIXED_MARK, REPLACED_MARK, versionNoteOf, versionNoteOp } from '../tree/whole-folders.js'
 import type { Eventual, Place, TreeWriter } from '../tree/writer/tree-writer.js'
 import { pathOf } from '../vfs/conflicts.js'
 import { error } from '../vfs/paths.js'
@@ -158,10 +158,8 @@ function refuseMissing(path: Buffer, missing: readonly string[]): void {
 /** A version that is only shown at the path counts as used even if its program only reads. */
 function refuseInUse({ tree, files, folderViews }: ResolveFolderHost, path: Buffer, tops: readonly Inode[]): void {
   folderViews.update()
-  const isInside = ({ inode }: { inode: Inode }): boolean => {
-    const parent = inode.nlink > 0 && tree.get(inode.parent)
-    return Boolean(parent && tops.some((top) => tree.isWithin(parent, tree.get(top.ino) ?? top)))
-  }
+  const isInside = ({ inode }: { inode: Inode }): boolean =>
+    tops.some((top) => liesIn(tree, inode, tree.get(top.ino) ?? top))
   if (tops.some(({ ino }) => folderViews.listedFor(ino)) || [...files.openForWriting()].some(isInside))
     throw fail('EBUSY', `a program is using ${text(path)}; close it, and try again`)
 }

@@ -8,13 +8,14 @@ import type { Replica } from '../replica/replica.js'
 import { isConflictName, markedName, plainName } from '../tree/conflict-name.js'
 import { foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
-import { folderId, isPutAside, MIXED_MARK, versionNoteOp } from '../tree/whole-folders.js'
+import { folderId, isPutAside, liesIn, MIXED_MARK, versionNoteOp } from '../tree/whole-folders.js'
 import type { Place } from '../tree/writer/tree-writer.js'
 import type { Unfinished } from '../vfs/temporary-names.js'
 import type { FileViews } from '../vfs/views/file-views.js'
 import { FolderCopy, must, type EntryFilter } from './folder-copy.js'
 import type { FolderViews } from './folder-views.js'
 import { ownEntries } from './own-entries.js'
+import { placeProvisional } from './provisional-versions.js'
 import { placeForCopies, placeOf, type VersionEdits, type VersionEditsHost } from './version-edits.js'
 
 /** A note has to fit into an extended attribute. */
@@ -28,15 +29,26 @@ export interface SaveVersionHost extends VersionEditsHost {
   readonly fileViews: FileViews | undefined
 }
 
-/** Programs that are using the folder go on in the copy. `rival` is the device whose change is waiting. Throws as `VersionEdits.copy`. */
-export async function saveVersion(host: SaveVersionHost, folder: Inode, rival: Buffer): Promise<void> {
+export interface Rival {
+  /** The device whose change is waiting. */
+  readonly device: Buffer
+  /** Whether the change would be mixed with changes of this device. If not, the version is provisional. */
+  wouldMix(): boolean
+}
+
+/** Programs that are using the folder go on in the copy. Throws as `VersionEdits.copy`. */
+export async function saveVersion(host: SaveVersionHost, folder: Inode, rival: Rival): Promise<void> {
   const { tree, clock, replica, edits } = host
   const filter = ownEntries(tree, (copy) => isOwnRecent(host, copy))
   await withCopy(host, folder, filter, (copy, temporary) => {
     const original = tree.get(folder.ino)
     if (!original?.nlink) return
+    if (!rival.wouldMix())
+      return replica.journal.together(() =>
+        edits.apply(() => placeProvisional(host, original, copy, temporary, rival.device)),
+      )
     const place = placeOf(tree, original)
-    const note = { mixed: folderId(tree, original), rival: rival.toString('hex'), includes: appliedOps(replica) }
+    const note = { mixed: folderId(tree, original), rival: rival.device.toString('hex'), includes: appliedOps(replica) }
     // Neither a crash nor another device may see the path without a folder.
     replica.journal.together(() =>
       edits.apply(() => {
@@ -60,8 +72,7 @@ export async function withCopy(
   const { tree, edits, unfinished } = host
   const { parent } = placeForCopies(tree, folder)
   const temporary = { parent, name: unfinished.begin(parent) }
-  const isInside = (file: Inode): boolean =>
-    file.nlink > 0 && tree.isWithin(tree.get(file.parent)!, tree.get(folder.ino) ?? file)
+  const isInside = (file: Inode): boolean => liesIn(tree, file, tree.get(folder.ino) ?? file)
   try {
     const begin = (): FolderCopy => new FolderCopy(tree, edits.writer, filter, folder, temporary)
     await edits.copy(begin, isInside, (copy) => finish(copy, temporary))

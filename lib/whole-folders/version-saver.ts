@@ -1,10 +1,11 @@
 /**
  * Saves this device's version of a whole folder, just before a concurrent change is merged into it
  * (docs/internals/units.md, "Whole folders"). The version takes the folder's place, so the merge mixes only a folder that
- * has been put aside. The change waits in the inbox until then, so a crash only repeats the copying.
+ * has been put aside. The change waits in the inbox until then, so a crash only repeats the copying. If a program is only
+ * using the folder, its version is provisional, and the folder stays (provisional-versions.ts).
  *
  * No version is saved if this device has deleted the folder or does not have its marker yet, or if a move has left the
- * changes of either side outside the folder. A write through a hard link from outside may not count as a change.
+ * changes of either side outside the folder.
  * Looking does count in a resync, with Mercurial's `dirstate-v2`, and if `jj st` finds edits, which it commits.
  */
 import { isDfsError, type DfsError } from '../errors.js'
@@ -23,7 +24,7 @@ import { MinorFiles } from '../tree/minor-files.js'
 import { TEMPORARY } from '../tree/system-folder.js'
 import type { Outcome } from '../tree/tree.js'
 import { folderName } from '../tree/tree-units.js'
-import { folderWithId, isPutAside, versionNoteOf, WholeFolders } from '../tree/whole-folders.js'
+import { folderWithId, isPutAside, versionNoteOf, WholeFolders, type VersionNote } from '../tree/whole-folders.js'
 import { TreeWriter } from '../tree/writer/tree-writer.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
@@ -31,10 +32,10 @@ import type { Warnings } from '../util/warnings.js'
 import type { FolderList } from '../vfs/folder-list.js'
 import { CheckoutSaver, type CheckoutSaverHost, type Switch } from './checkout-saver.js'
 import type { ClosedMixtures } from './closed-mixtures.js'
-import { ArrivingChanges, discards, LogChanges, putsAside } from './folder-changes.js'
+import { ArrivingChanges, discards, LogChanges, putsAside, versionMovedBy } from './folder-changes.js'
 import { asideMixtureOf } from './folder-conflicts.js'
 import { filesInUse, openFilesIn, type FolderViewsHost } from './folder-views.js'
-import { followMove, saveVersion } from './save-version.js'
+import { followMove, saveVersion, type Rival } from './save-version.js'
 import type { Transactions } from './transactions.js'
 import { nextOpOf } from './version-edits.js'
 
@@ -46,6 +47,7 @@ const RETRY_MS = { first: 2000, longest: 300_000 }
 /** The other device's changes wait too, so after this time a version is saved in the middle of a transaction. */
 const MAX_TRANSACTION_WAIT_MS = 60_000
 const TRANSACTION_POLL_MS = 100
+const WAITING = 'changes from other devices are waiting, because a folder in conflict has to be saved first and'
 
 export interface VersionSaverHost extends CheckoutSaverHost, Pick<FolderViewsHost, 'order'> {
   readonly tasks: Tasks
@@ -63,7 +65,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
   /** The folders that an entry is about to mix, each with the other devices that have changed it. */
   readonly #mixing = new WeakMap<Arrived, { ino: number; devices: string[] }[]>()
   /** The folders to save, each with the device whose change is waiting, or only to wait for. */
-  readonly #due = new Map<number, Buffer | undefined>()
+  readonly #due = new Map<number, Rival | undefined>()
   /** The checkouts to save, by git directory, each with the device whose change is waiting. */
   readonly #dueCheckouts = new Map<number, { change: Switch; rival: Buffer }>()
   readonly #checkouts: CheckoutSaver
@@ -114,7 +116,10 @@ export class VersionSaver implements MergeGate, MergeFollower {
     if (this.#isClosed || this.#retry.isSet) return undefined
     const { tasks, replica, inbox, warnings } = this.#host
     if (this.#due.size + this.#dueCheckouts.size === 0) return void warnings.clear(TASK)
-    if (tasks.isSuspended(TASK)) return void this.#retry.after(SUSPENDED_POLL_MS, () => inbox.kick())
+    if (tasks.isSuspended(TASK)) {
+      warnings.set(TASK, `${WAITING} dfs has suspended that task`)
+      return void this.#retry.after(SUSPENDED_POLL_MS, () => inbox.kick())
+    }
     const saving = (this.#saving ??= tasks
       .track(TASK, () => this.#saveAll([...this.#due], [...this.#dueCheckouts.values()]))
       .catch(() => {})
@@ -138,7 +143,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
       const moves = arrived.flatMap(({ ops }) => ops.filter((op) => op.type === 'rename'))
       for (const { copy, original } of versions)
         for (const op of moves)
-          if (op.ino === original.ino && !versionNoteOf(tree, copy)!.checkout)
+          if (op.ino === original.ino && followsMoves(versionNoteOf(tree, copy)!))
             followMove(this.#host, copy, original, op)
       const changed = [...inodes].flatMap(([ino, was]) => {
         const now = tree.get(ino)
@@ -194,18 +199,24 @@ export class VersionSaver implements MergeGate, MergeFollower {
     for (const change of switches)
       this.#dueCheckouts.set(change.gitDir, { change, rival: replica.log.deviceOf(entry.inc) })
     let isHeld = switches.length > 0
-    for (const folder of new Set(entry.ops.flatMap((op) => arriving.foldersOf(op)))) {
+    const device = replica.log.deviceOf(entry.inc)
+    const changed = new Set(entry.ops.flatMap((op) => arriving.foldersOf(op)))
+    const moved = new Set(entry.ops.flatMap((op) => versionMovedBy(tree, op) ?? []))
+    for (const folder of changed.union(moved)) {
       if (this.#isOutOfUse(folder)) continue
       const maySave = this.#mayWrite && folder.nlink > 0
       const changers = changersOf(folder.ino)
-      const isLeaving = changers.length > 0 || entry.ops.some((op) => putsAside(op, folder))
-      const isAtStake = entry.ops.some((op) => discards(tree, op, folder))
+      const isLeaving = changers.length > 0 || moved.has(folder) || entry.ops.some((op) => putsAside(op, folder))
+      const isAtStake = entry.ops.some((op) => discards(tree, op, entry.inc, folder))
       const counted = isLeaving ? 'open' : isAtStake ? 'writable' : 'locked'
-      const isChanged = changers.some((inc) => this.#isOwn(inc)) || this.#isInUse(folder, folders, counted)
-      if (maySave && (isChanged || this.#mustWaitFor(folder))) {
-        this.#due.set(folder.ino, isChanged ? replica.log.deviceOf(entry.inc) : this.#due.get(folder.ino))
+      // A program may make its first change while the folder is being copied.
+      const wouldMix = (): boolean => changed.has(folder) && this.#hasUnseenChanges(folder.ino, entry, context)
+      const isNeeded =
+        (changed.has(folder) && changers.some((inc) => this.#isOwn(inc))) || this.#isInUse(folder, folders, counted)
+      if (maySave && (isNeeded || this.#mustWaitFor(folder))) {
+        this.#due.set(folder.ino, isNeeded ? { device, wouldMix } : this.#due.get(folder.ino))
         isHeld = true
-      } else mixed.add(folder.ino)
+      } else if (changed.has(folder)) mixed.add(folder.ino)
     }
     for (const ino of isHeld ? [] : mixed) {
       const changers = changersOf(ino)
@@ -215,6 +226,14 @@ export class VersionSaver implements MergeGate, MergeFollower {
       this.#mixing.getOrInsert(entry, []).push({ ino, devices })
     }
     return !isHeld
+  }
+
+  /** Whether this device has changed a folder in a way that the entry has not seen. */
+  #hasUnseenChanges(folder: number, entry: Arrived, context: Vector): boolean {
+    const folders = new WholeFolders(this.#host.tree)
+    return [...this.#firstUnseenOps(entry, context)].some(
+      ([inc, from]) => this.#isOwn(inc) && this.#changesOf(inc).hasChanged(folder, from, folders),
+    )
   }
 
   /** Whether a folder is or lies in a mixture that has been put aside, or is a copy that dfs is still making. */
@@ -240,7 +259,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
       level === 'open' || isLocked(ino) || (level === 'writable' && files.find(ino)!.writers > 0)
     const minor = new MinorFiles(tree)
     const isWork = (file: Inode): boolean =>
-      file.nlink > 0 && folders.around(file.ino)?.ino === folder.ino && !minor.roleOf(file)
+      file.nlink > 0 && folders.allAround(file.ino).some(({ ino }) => ino === folder.ino) && !minor.roleOf(file)
     return (
       [...files.dirtyFiles()].some(({ inode }) => isWork(inode)) ||
       openFilesIn(this.#host, folder).some((file) => counts(file) && isWork(file))
@@ -268,18 +287,19 @@ export class VersionSaver implements MergeGate, MergeFollower {
     return this.#changes.getOrInsertComputed(inc, () => new LogChanges(this.#host.replica, inc))
   }
 
-  /** This device's copies, each with its mixture. */
+  /** This device's copies, each with the folder that it was made of. */
   #ownVersions(): { copy: Inode; original: Inode }[] {
     const { tree, replica, versions } = this.#host
     return versions.folders.flatMap((copy) => {
       const isOwn = this.#isOwn(Math.floor(copy.ino / INO_HIGH))
-      const original = isOwn && folderWithId(tree, replica.log, versionNoteOf(tree, copy)?.mixed ?? '')
+      const note = versionNoteOf(tree, copy)
+      const original = isOwn && folderWithId(tree, replica.log, note?.provisional?.of ?? note?.mixed ?? '')
       return original ? { copy, original } : []
     })
   }
 
   async #saveAll(
-    due: [ino: number, rival: Buffer | undefined][],
+    due: [ino: number, rival: Rival | undefined][],
     checkouts: { change: Switch; rival: Buffer }[],
   ): Promise<void> {
     const { tree, warnings, inbox } = this.#host
@@ -320,9 +340,12 @@ export class VersionSaver implements MergeGate, MergeFollower {
   }
 }
 
+function followsMoves({ checkout, provisional }: VersionNote): boolean {
+  return !checkout && !provisional
+}
+
 function waitingText({ code, message }: DfsError): string {
-  const waiting = 'changes from other devices are waiting, because a folder in conflict has to be saved first and'
   return code === 'ENOSPC'
-    ? `${waiting} the disk is full`
-    : `${waiting} that fails: ${message}. To merge it file by file instead, run "dfs config set whole-folders off"`
+    ? `${WAITING} the disk is full`
+    : `${WAITING} that fails: ${message}. To merge it file by file instead, run "dfs config set whole-folders off"`
 }

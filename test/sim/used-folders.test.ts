@@ -1,0 +1,118 @@
+/** A program uses a whole folder while a connected device changes it. */
+import test, { type Assert } from 'brittle'
+import type { SimDevice } from './devices/device.js'
+import { devicesWithDatabase } from './devices/scripted-databases.js'
+import { Process } from './devices/units/process.js'
+
+const TOP = 'units/whole'
+const APP = `${TOP}/app`
+
+/** Bob's program has the file `state` open for writing. */
+async function connected(t: Assert) {
+  const { devices, meet, wait } = await devicesWithDatabase(t, ['ada', 'bob'], 'whole')
+  const [ada, bob] = devices
+  const timed = async <T>(call: Promise<T>): Promise<T> => (await Promise.all([call, wait(2000)]))[0]
+  const [user, program] = [new Process(ada, 1), new Process(bob, 2)]
+  await timed(program.writeFile(`${APP}/records/old`, 'create', 'old', true))
+  const state = await timed(program.open(`${APP}/state`, 'update'))
+  const text = async (process: Process, path: string): Promise<string> => String(await timed(process.readFile(path)))
+  /** The folders that have a file `state`, other than mixtures, each with its text. */
+  const states = async (device: SimDevice): Promise<string[]> => {
+    const process = new Process(device, 3)
+    const paths = (await timed(process.filesBelow(TOP))).filter((path) => /(?<!\(mixed\))\/state$/.test(path))
+    const found = []
+    for (const path of paths.sort())
+      found.push(`${path.slice(TOP.length + 1, -'/state'.length).replace(/, \d.*\)/, ')')}: ${await text(process, path)}`)
+    return found
+  }
+  const end = async (): Promise<void> => {
+    await timed(program.exit())
+    await meet(...devices)
+  }
+  return { ada, bob, user, program, state, timed, meet, text, states, end, paths: ada.s.drive!.paths }
+}
+
+test('an idle lock does not undo the work of another device, and leaves no conflict', async (t) => {
+  const { ada, bob, user, program, timed, text, states, end } = await connected(t)
+  await timed(program.lock(await timed(program.open(`${APP}/.dfs-whole`, 'update')), [0, 1], 'write'))
+  for (const edit of ['edit1', 'edit2', 'edit3']) {
+    await timed(user.writeFile(`${APP}/new`, 'create', edit, true))
+    await timed(user.rename(`${APP}/new`, `${APP}/state`))
+    t.alike([await text(user, `${APP}/state`), await text(program, `${APP}/state`)], [edit, 'first'])
+  }
+  t.alike(await states(bob), ['app (conflict, ada): edit3', 'app: first'])
+  await end()
+  for (const device of [ada, bob]) t.alike(await states(device), ['app: edit3'])
+  t.alike(await ada.s.drive!.allConflicts.list(), [])
+})
+
+test('if the program changes the folder after all, its version is listed', async (t) => {
+  const { ada, user, program, state, timed, states, end } = await connected(t)
+  await timed(user.unlink(`${APP}/records/old`))
+  await timed(program.write(state, 0, 'later'))
+  await end()
+  t.alike(await states(ada), ['app (conflict, bob): later', 'app: first'])
+  await timed(ada.s.drive!.allConflicts.resolve(Buffer.from(`/${APP}`), 'theirs'))
+  t.alike(await states(ada), ['app: later'])
+  t.is(String(await timed(user.readFile(`${APP}/records/old`))), 'old')
+})
+
+test('a folder that is deleted file by file stays whole for its program, and returns only with new work', async (t) => {
+  for (const writes of [true, false]) {
+    const { ada, user, program, state, timed, text, states, end, paths } = await connected(t)
+    for (const name of ['records/old', '.dfs-whole', 'state']) await timed(user.unlink(`${APP}/${name}`))
+    await timed(paths.rm(`/${APP}`, { recursive: true }))
+    t.is(await text(program, `${APP}/records/old`), 'old')
+    if (writes) await timed(program.write(state, 0, 'later'))
+    await end()
+    t.alike(await states(ada), writes ? ['app: later'] : [])
+    t.alike(await ada.s.drive!.allConflicts.list(), [])
+  }
+})
+
+test("another device's temporary files leave a program without a lock in the folder itself", async (t) => {
+  const { ada, user, timed, states } = await connected(t)
+  await timed(user.writeFile(`${APP}/scratch`, 'create', 'scratch', true))
+  await timed(user.unlink(`${APP}/scratch`))
+  t.alike(await states(ada), ['app: first'])
+})
+
+test('a version becomes as private as the folder that it was made of', async (t) => {
+  const { bob, user, timed, paths } = await connected(t)
+  await timed(user.unlink(`${APP}/records/old`))
+  await timed(paths.chmod(`/${APP}`, 0o700))
+  t.is((await bob.s.drive!.paths.stat(`/${APP}`)).mode & 0o777, 0o700)
+})
+
+test('a program stays in its version when that is moved, or its open file gets another name', async (t) => {
+  for (const action of ['move', 'trash', 'link'] as const) {
+    const { ada, bob, user, program, state, timed, meet, text, end } = await connected(t)
+    await meet()
+    await timed(user.writeFile(`${APP}/records/ada`, 'create', 'ada', true))
+    await timed(program.writeFile(`${APP}/records/bob`, 'create', 'bob', true))
+    await meet(ada, bob)
+    const own = (await timed(user.filesBelow(TOP))).find((path) => /(?<!\(mixed\))\/records\/bob/.test(path))!
+    const version = own.slice(0, -'/records/bob'.length)
+    await timed(user.mkdir('trash'))
+    if (action === 'link') await timed(user.link(`${version}/state`, 'trash/state'))
+    else {
+      await timed(user.rename(version, action === 'move' ? `${TOP}/old` : version.replace(TOP, 'trash')))
+      if (version === APP) await timed(user.mkdir(APP))
+    }
+    await timed(program.write(state, 0, 'later'))
+    t.alike([await text(program, `${APP}/state`), await text(program, `${APP}/records/bob`)], ['later', 'bob'], `${action} ${version}`)
+    await end()
+  }
+})
+
+test('a write counts for the folder although the file has a newer name outside', async (t) => {
+  const { ada, bob, user, program, state, timed, meet, states, end } = await connected(t)
+  await timed(program.link(`${APP}/state`, 'outside'))
+  await meet()
+  await timed(program.write(state, 0, 'later'))
+  await timed(program.exit())
+  await timed(user.writeFile(`${APP}/records/ada`, 'create', 'ada', true))
+  await meet(ada, bob)
+  await end()
+  t.alike((await states(ada)).map((one) => one.split(': ')[1]).sort(), ['first', 'later'])
+})
