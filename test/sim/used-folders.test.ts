@@ -22,7 +22,9 @@ async function connected(t: Assert) {
     const paths = (await timed(process.filesBelow(TOP))).filter((path) => /(?<!\(mixed\))\/state$/.test(path))
     const found = []
     for (const path of paths.sort())
-      found.push(`${path.slice(TOP.length + 1, -'/state'.length).replace(/, \d.*\)/, ')')}: ${await text(process, path)}`)
+      found.push(
+        `${path.slice(TOP.length + 1, -'/state'.length).replace(/, \d.*\)/, ')')}: ${await text(process, path)}`,
+      )
     return found
   }
   const end = async (): Promise<void> => {
@@ -100,7 +102,11 @@ test('a program stays in its version when that is moved, or its open file gets a
       if (version === APP) await timed(user.mkdir(APP))
     }
     await timed(program.write(state, 0, 'later'))
-    t.alike([await text(program, `${APP}/state`), await text(program, `${APP}/records/bob`)], ['later', 'bob'], `${action} ${version}`)
+    t.alike(
+      [await text(program, `${APP}/state`), await text(program, `${APP}/records/bob`)],
+      ['later', 'bob'],
+      `${action} ${version}`,
+    )
     await end()
   }
 })
@@ -115,4 +121,27 @@ test('a write counts for the folder although the file has a newer name outside',
   await meet(ada, bob)
   await end()
   t.alike((await states(ada)).map((one) => one.split(': ')[1]).sort(), ['first', 'later'])
+})
+
+test('connected devices take turns in a whole folder, whichever of its files they lock', async (t) => {
+  const { ada, user, program, state, timed, states, end } = await connected(t)
+  const [own, outside] = await timed(Promise.all([APP, TOP].map((dir) => user.open(`${dir}/own`, 'create'))))
+  const tryLock = (file: typeof own): Promise<unknown> => timed(user.lock(file, [0, 1], 'write').catch(String))
+  await timed(program.lock(state, [0, 1], 'write'))
+  await timed(program.write(state, 0, 'later'))
+  t.ok(await tryLock(own), 'it is refused')
+  t.absent(await tryLock(outside))
+  await timed(program.lock(state, [0, 1], 'unlock'))
+  t.absent(await tryLock(own))
+  await end()
+  t.alike(await states(ada), ['app: later'])
+})
+
+test('the mounts are told of the attributes of a file that has passed to a version', async (t) => {
+  const { bob, user, timed } = await connected(t)
+  const { posix, paths } = bob.s.drive!
+  const told = new Set<number>()
+  posix.watchers.add({ entryChanged() {}, inodeChanged: (ino) => void told.add(ino) })
+  await timed(user.unlink(`${APP}/records/old`))
+  t.ok(told.has((await paths.stat(`/${APP}/state`)).ino))
 })

@@ -22,6 +22,7 @@ import { delay } from '../../util/wait.js'
 import type { Claim } from './claims.js'
 import { Delegations } from './delegations.js'
 import { idOfName, includes, isSame, type FileKey } from './file-key.js'
+import { FolderKeys } from './folder-keys.js'
 import { HeldNames } from './held-names.js'
 import type { FoundLock, LockMode, LockRequest, LockResult, MountLocks } from './mount-locks.js'
 import type { Tasks } from '../../faults/tasks.js'
@@ -68,12 +69,13 @@ export class DeviceLocks {
   readonly #host: DeviceLocksHost
   readonly #views: FileViews
   readonly #names: HeldNames
+  readonly #folders: FolderKeys
   readonly #table = new LockTable(undefined, MAX_LOCKS)
   readonly #locked = new Map<number, FileView>()
   /** The locked files that had already lost their name in a merge when they were locked. */
   readonly #displaced = new Set<FileView>()
   /** The files whose locks programs got from an earlier daemon, and still rely on. */
-  readonly #reserved = new Set<{ inos: readonly number[]; keys: FileKey[] }>()
+  readonly #reserved = new Set<{ inos: readonly number[]; keys: FileKey[]; shared: FileKey[] }>()
   /** Programs that wait in the table. */
   readonly #asks = new Map<number, (result: LockResult) => void>()
   /** The journal mode of SQLite databases, at the version at which it was read. */
@@ -89,6 +91,7 @@ export class DeviceLocks {
   constructor(host: DeviceLocksHost, views: FileViews) {
     this.#host = host
     this.#views = views
+    this.#folders = new FolderKeys(host.replica.tree)
     this.#reconnectedMs = host.tasks.log.wasInterrupted(RECENT_FAULT_MS)
       ? host.timers.nowMs() + RECONNECT_MS
       : -Infinity
@@ -147,17 +150,19 @@ export class DeviceLocks {
    * Returns the function that ends this.
    */
   reserve(inos: readonly number[], places: readonly Place[]): () => void {
-    const keys = inos.flatMap((ino) => {
+    const [keys, shared] = [[] as FileKey[], [] as FileKey[]]
+    for (const ino of inos) {
       const view = this.#views.forLock(this.#views.nodes.nodeOf(ino))
       const key = view && this.#keyOf(view)
+      if (key) keys.push(key)
+      if (key) shared.push(this.#sharedKeyOf(view)!)
       this.#views.released(ino)
-      return key ?? []
-    })
+    }
     for (const { dir, name } of places) {
       const key = this.#host.replica.tree.keyOf(dir, name)
-      if (key) keys.push({ name: key.toString('latin1'), inode: idOfName(key) })
+      for (const list of key ? [keys, shared] : []) list.push({ name: key!.toString('latin1'), inode: idOfName(key!) })
     }
-    const reserved = { inos, keys }
+    const reserved = { inos, keys, shared }
     this.#reserved.add(reserved)
     return () => {
       this.#reserved.delete(reserved)
@@ -260,7 +265,7 @@ export class DeviceLocks {
         await this.#readHeader(view)
         continue
       }
-      const file = this.#keyOf(view)!
+      const file = this.#sharedKeyOf(view)!
       // The answer proves that the claim has arrived.
       this.#claim(view, call.mode)
       const result = await this.delegations.acquire(file, mode, call.waits)
@@ -284,11 +289,11 @@ export class DeviceLocks {
     if ([...this.#reserved].some(({ inos }) => inos.includes(ino))) return true
     const view = this.#viewOf(request)
     const file = view && this.#keyOf(view)
-    return file !== undefined && this.#hasReserved(file)
+    return file !== undefined && this.#hasReserved(file, 'keys')
   }
 
-  #hasReserved(file: FileKey): boolean {
-    return [...this.#reserved].some(({ keys }) => keys.some((key) => isSame(key, file)))
+  #hasReserved(file: FileKey, among: 'keys' | 'shared'): boolean {
+    return [...this.#reserved].some((reserved) => reserved[among].some((key) => isSame(key, file)))
   }
 
   /**
@@ -312,7 +317,7 @@ export class DeviceLocks {
     if (this.#isReconnecting) return false
     if (!this.#isDelegating || includes(this.#table.strongest(call.request.ino), call.mode)) return true
     const view = this.#viewOf(call.request)
-    const file = view && this.#keyOf(view)
+    const file = view && this.#sharedKeyOf(view)
     if (!file || this.delegations.has(file, 'write')) return true
     return this.#neededMode(view, call) === 'read' && this.delegations.has(file, 'read')
   }
@@ -361,7 +366,7 @@ export class DeviceLocks {
 
   #turn(node: number): Promise<void> | undefined {
     const view = this.delegations.isAlone ? undefined : this.#views.forLock(node)
-    const file = view && this.#keyOf(view)
+    const file = view && this.#sharedKeyOf(view)
     return file && this.delegations.turn(file)
   }
 
@@ -448,17 +453,24 @@ export class DeviceLocks {
 
   // --- for other devices ------------------------------------------------------
 
+  /** The key of the delegation that a lock needs. */
+  #sharedKeyOf(view: FileView): FileKey | undefined {
+    const key = this.#keyOf(view)
+    const name = key && this.#host.replica.settings.keepsFoldersWhole && this.#folders.nameFor(view, view.original!)
+    return name ? { name, inode: key.inode } : key
+  }
+
   /** Without other devices there is nobody to tell. One that connects later gets the result of `#lasting`. */
   #claim(view: FileView, mode: LockMode): void {
-    const file = this.#keptMounts > 0 && !this.delegations.isAlone ? this.#keyOf(view) : undefined
+    const file = this.#keptMounts > 0 && !this.delegations.isAlone ? this.#sharedKeyOf(view) : undefined
     if (file) this.delegations.claims.add(file, mode)
   }
 
   #lasting(): Claim[] {
     if (this.#keptMounts === 0) return []
-    const claims = [...this.#reserved].flatMap(({ keys }) => keys.map((file): Claim => ({ file, mode: 'write' })))
+    const claims = [...this.#reserved].flatMap(({ shared }) => shared.map((file): Claim => ({ file, mode: 'write' })))
     for (const view of this.#locked.values()) {
-      const [file, mode] = [this.#keyOf(view), this.#table.strongest(view.node)]
+      const [file, mode] = [this.#sharedKeyOf(view), this.#table.strongest(view.node)]
       if (file && mode) claims.push({ file, mode })
     }
     return claims
@@ -466,13 +478,13 @@ export class DeviceLocks {
 
   #lockedAs(file: FileKey): FileView[] {
     return [...this.#locked.values()].filter((view) => {
-      const key = this.#keyOf(view)
+      const key = this.#sharedKeyOf(view)
       return key !== undefined && isSame(key, file)
     })
   }
 
   #use(file: FileKey): LockMode | undefined {
-    if (this.#hasReserved(file) || this.#names.has(file)) return 'write'
+    if (this.#hasReserved(file, 'shared') || this.#names.has(file)) return 'write'
     const modes = this.#lockedAs(file).map(({ node }) => this.#table.strongest(node))
     return modes.includes('write') ? 'write' : modes[0]
   }

@@ -204,6 +204,8 @@ export class FileViews {
     for (const [from, to] of pairs) {
       if (!this.#isKnown(from.ino)) continue
       this.#tree.move(from, to, true)
+      // The copy has another ctime, and may have fewer links.
+      this.#host.posix.watchers.tell(null, (watcher) => watcher.inodeChanged(to.ino, -1, 0))
       const view = this.#byNode.get(this.nodes.nodeOf(to.ino))
       if (view) this.#update(view)
     }

@@ -1,0 +1,30 @@
+/**
+ * Changes to different files of a whole folder conflict too, so devices have to take turns in all of it. Towards other
+ * devices, a lock on any of its files therefore stands for one name in the folder.
+ */
+import type { Inode } from '../../tree/inode.js'
+import type { Tree } from '../../tree/tree.js'
+import { MARKED_FOLDER } from '../../tree/whole-folder-kinds.js'
+import { WholeFolders } from '../../tree/whole-folders.js'
+
+const NAME = Buffer.from(MARKED_FOLDER.entries[0])
+
+export class FolderKeys {
+  readonly #tree: Tree
+  /** Finding the folder takes many lookups, and SQLite locks a file several times in each transaction. */
+  readonly #known = new WeakMap<object, { parent: number; name: string | undefined }>()
+
+  constructor(tree: Tree) {
+    this.#tree = tree
+  }
+
+  /** The `FileKey.name` of the whole folder around a file, if there is one. It is remembered as long as `view` exists. */
+  nameFor(view: object, file: Inode): string | undefined {
+    const known = this.#known.get(view)
+    if (known?.parent === file.parent) return known.name
+    const folder = new WholeFolders(this.#tree).around(file.ino)
+    const name = folder && this.#tree.keyOf(folder.ino, NAME)?.toString('latin1')
+    this.#known.set(view, { parent: file.parent, name })
+    return name
+  }
+}
