@@ -141,6 +141,10 @@ export class Filesystem implements Operations {
     return dropped.then(() => this.#entry(this.#names.lookup(parent, copy)))
   }
 
+  #hasLeftPath(dir: number, { pid }: Caller): boolean {
+    return this.#drive.posix.folders.to.mustLookAgain(dir, pid) && !this.#kernel.isReplay(pid)
+  }
+
   /** Makes the kernel repeat the system call without its cache. */
   #stale({ pid }: Caller): Errno {
     this.#kernel.renames?.retries(pid)
@@ -309,6 +313,7 @@ export class Filesystem implements Operations {
     const inode = this.#drive.tree.get(ino)
     if (!inode?.nlink && this.#kernel.ordered?.mustLookAgain(caller.pid, node)) return this.#stale(caller)
     if (!inode) return E.ENOENT
+    if (this.#hasLeftPath(inode.parent, caller)) return this.#stale(caller)
     const former = inode.nlink === 0 && inode.isFile ? formerGitName(this.#drive, inode) : undefined
     if (former && this.#names.lookup(former.parent, former.name) !== inode) return this.#stale(caller)
     const refusing = !isAdmitted && (flags & O_ACCMODE) === 0 &&
@@ -336,6 +341,7 @@ export class Filesystem implements Operations {
   }
 
   create(parent: number, name: Buffer, mode: number, flags: number, umask: number, caller: Caller, answer?: (made: Created) => void): Reply<Created> {
+    if (this.#hasLeftPath(parent, caller)) return this.#stale(caller)
     const repository = flags & O_EXCL && !this.#kernel.isReplay(caller.pid) ? repositoryLockedBy(this.#drive, parent, name) : undefined
     if (!repository) return this.#create(parent, name, mode, flags, umask, caller, answer)
     const [keptName, keptCaller] = [Buffer.from(name), { ...caller }]

@@ -51,6 +51,8 @@ export interface ShownFolders {
   isClosed(dir: Inode): boolean
   /** Whether the directory is in a version that only this device shows as a conflict copy. Elsewhere it may be in use. */
   isDisplaced(dir: number): boolean
+  /** Whether a thread's path may have led into the directory by way of a version that has just left that path. */
+  mustLookAgain(dir: number, pid: number): boolean
   /** The inode that programs find under a name, or 0 for none. Undefined if that is the one in the tree. */
   shownAt(dir: number, name: Buffer): number | undefined
   /** The entry that a listing has in place of the tree's entry for `ino`, if it has another. */
@@ -93,6 +95,7 @@ export const NO_VIEWS: OpenViews = {
 export const NO_SHOWN_FOLDERS: ShownFolders = {
   isClosed: () => false,
   isDisplaced: () => false,
+  mustLookAgain: () => false,
   shownAt: nothing,
   listedFor: nothing,
 }

@@ -19,6 +19,7 @@ import type { FolderList } from '../vfs/folder-list.js'
 import type { ShownFolders } from '../vfs/posix-ports.js'
 import type { Posix } from '../vfs/posix.js'
 import type { ClosedMixtures } from './closed-mixtures.js'
+import { LeftFolders } from './left-folders.js'
 
 const POLL_MS = 200
 const STORED = 'shown_folders'
@@ -66,10 +67,12 @@ export class FolderViews implements ShownFolders, MergeFollower {
   /** By the number of the version. */
   readonly #views = new Map<number, View>()
   readonly #alarm: Alarm
+  readonly #left: LeftFolders
 
   constructor(host: FolderViewsHost) {
     this.#host = host
     this.#alarm = new Alarm(host.timers)
+    this.#left = new LeftFolders(host)
   }
 
   start(): void {
@@ -95,6 +98,10 @@ export class FolderViews implements ShownFolders, MergeFollower {
     return this.#host.closedMixtures.has(dir)
   }
 
+  mustLookAgain(dir: number, pid: number): boolean {
+    return this.#left.mustLookAgain(dir, pid)
+  }
+
   shownAt(dir: number, name: Buffer): number | undefined {
     if (this.#views.size === 0) return undefined
     for (const [ino, view] of this.#views) {
@@ -116,8 +123,8 @@ export class FolderViews implements ShownFolders, MergeFollower {
   }
 
   /** A version that has lost its path in the merge keeps it here. */
-  received({ dentries }: ChangeSet): void {
-    const { tree, versions } = this.#host
+  received(changes: ChangeSet): void {
+    const [{ tree, versions }, { dentries }] = [this.#host, changes]
     this.update()
     for (const version of versions.folders) {
       if (versionNoteOf(tree, version)?.checkout) continue
@@ -125,6 +132,7 @@ export class FolderViews implements ShownFolders, MergeFollower {
       for (const [key, former] of dentries.get(version.parent) ?? [])
         if (former?.ino === version.ino) this.#show(version, tree.openName(Buffer.from(key, 'latin1'), former.name))
     }
+    this.#left.received(changes, (folder) => this.#views.has(folder))
   }
 
   /** Programs have gone on from one version to its copy. */
@@ -153,6 +161,7 @@ export class FolderViews implements ShownFolders, MergeFollower {
       // The programs' files are not known until the mounts have been taken over.
       if (!isInPlace || (!order.interim?.isUnbroken && openFilesIn(this.#host, version).length === 0)) {
         this.#set(ino, undefined)
+        this.#left.add(ino)
         this.#announce(view, [view.name, view.hidden, view.spare])
       } else if (view.displaced !== this.#displacedBy(view) || tree.lookup(tree.get(view.dir)!, view.spare) !== 0) {
         this.#announce(view, [view.spare, this.#place(version, view.name).spare])

@@ -145,3 +145,17 @@ test('the mounts are told of the attributes of a file that has passed to a versi
   await timed(user.unlink(`${APP}/records/old`))
   t.ok(told.has((await paths.stat(`/${APP}/state`)).ino))
 })
+
+test('an open whose path led into a version that has since left that path has to walk again', async (t) => {
+  const { ada, bob, user, program, state, timed, meet } = await connected(t)
+  const late = (open: () => Promise<unknown>) => timed(open().catch((error: Error) => error.message))
+  await timed(user.unlink(`${APP}/records/old`))
+  await timed(program.write(state, 0, 'later'))
+  const intoView = await timed(new Process(bob, 4).walk(`${APP}/state`))
+  await timed(program.exit())
+  t.is(await late(intoView), 'ESTALE', 'after the version was shown at the path')
+  await meet(ada, bob)
+  const intoFolder = await timed(new Process(ada, 4).walk(`${APP}/state`))
+  await timed(bob.s.drive!.allConflicts.resolve(Buffer.from(`/${APP}`), 'mine'))
+  t.is(await late(intoFolder), 'ESTALE', 'after another device has replaced it')
+})

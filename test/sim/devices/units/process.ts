@@ -138,6 +138,15 @@ export class Process {
     return file
   }
 
+  /** Walks a path now. The result sends the open, as a kernel that has not been told of later changes. */
+  async walk(path: string): Promise<() => Promise<unknown>> {
+    const { ino } = await this.#find(path)
+    return async () => {
+      const { fh } = await this.#call(() => this.#fs.open(ino, FLAGS.update, false, this.#caller))
+      this.#open.add({ node: ino, fh, appends: false })
+    }
+  }
+
   async close(file: Descriptor): Promise<void> {
     this.#open.delete(file)
     await this.#call(async () => void (await this.#fs.locks!.closed(file.node, String(this.#caller.pid), false)))
