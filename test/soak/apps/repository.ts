@@ -71,9 +71,14 @@ export class Repository implements App {
     throw new Error(`git: exit code ${ran.code} ${ran.stderr.split('\n').slice(0, 2).join(' ')}`)
   }
 
+  /** Removes the lock files of failed gits, for which dfs waits a minute before it tidies the refs. Returns whether any git has failed. */
+  async unlock(member: Member): Promise<boolean> {
+    if (this.#failed.size > 0) await must('sh', ['-ec', UNLOCK], { env: ENV, cwd: member.at('repo') })
+    return this.#failed.size > 0
+  }
+
   async check({ dir }: Outcome): Promise<Verdict> {
     const git = (script: string) => run('sh', ['-ec', script], { env: ENV, cwd: join(dir, 'repo') })
-    if (this.#failed.size > 0) await git(UNLOCK)
     const faults: string[] = []
     for (const command of ['fsck --no-dangling', 'gc -q', 'log --all --oneline']) {
       const { code, stdout, stderr } = await git(`git ${command}`)

@@ -124,6 +124,7 @@ async function play(options: SeedOptions, { folder, journal, household, checked,
   await Promise.all(people.map((person) => person.pause()))
 
   await household.settle()
+  if (await repository.unlock(household.desktop)) await household.settle()
   journal.note('all devices have synced')
   await checkPins(household, journal)
   const outcome = await checkTrees(household, folder, journal)
