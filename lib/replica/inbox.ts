@@ -253,7 +253,8 @@ export class Inbox {
           await nextTurn(this.#p.timers)
           continue
         }
-        const slice = this.#next()
+        const sources: Batch[] = []
+        const slice = this.#next(sources)
         for (const b of [...this.#batches]) if (b.entries.length === 0 && slice.length === 0) this.#end(b)
         if (slice.length === 0) {
           const preparing = this.gate.to.prepare()
@@ -262,7 +263,10 @@ export class Inbox {
           continue
         }
         // Files that programs are making here just now are not to be cut off from their content.
-        await this.#p.replica.journal.whole(() => this.#take(slice))
+        let hasWaited = false
+        const taking = this.#p.replica.journal.whole(() => this.#take(slice, () => !hasWaited || this.#passesGate(slice)))
+        hasWaited = true
+        if (!await taking) this.#putBack(slice, sources)
         if (this.#p.replica.journal.stopped) return
         for (const b of [...this.#batches]) if (b.entries.length === 0) this.#end(b)
         await nextTurn(this.#p.timers)
@@ -287,8 +291,25 @@ export class Inbox {
     if (fencing.mayRaise(inc)) for (const [i, s] of context) fencing.raise(i, s, inc)
   }
 
-  /** What can be applied now, up to a slice, each after all that it has seen. */
-  #next(): Waiting[] {
+  /** Programs may have changed what the gate protects while the slice was waiting. */
+  #passesGate(slice: Waiting[]): boolean {
+    const mayApply = this.gate.to.check()
+    return !mayApply || slice.every(({ arrived }) => mayApply(arrived))
+  }
+
+  #putBack(slice: Waiting[], sources: Batch[]): void {
+    for (const [i, b] of [...sources.entries()].reverse()) {
+      b.entries.unshift(slice[i]!)
+      b.taken--
+      if (this.#batches.includes(b)) continue
+      // It was abandoned meanwhile, and its giver has been told that these entries were taken.
+      b.by = undefined
+      this.#batches.push(b)
+    }
+  }
+
+  /** What can be applied now, up to a slice, each after all that it has seen. `sources` gets the batch of each. */
+  #next(sources: Batch[]): Waiting[] {
     const { engine, log, journal } = this.#p.replica
     const own = log.deviceOf(journal.incarnation)
     const slice: Waiting[] = []
@@ -329,6 +350,7 @@ export class Inbox {
           if (slice.at(-1)?.name.device.equals(own) && !w.name.device.equals(own)) return slice
           if (mayApply?.(w.arrived) === false) break
           slice.push(w)
+          sources.push(b)
           b.entries.shift()
           b.taken++
           b.by?.took(w.name, seq)
@@ -363,8 +385,8 @@ export class Inbox {
     return !by || context.every(([i, s]) => by.agrees({ incarnation: log.incarnationId(i), device: log.deviceOf(i) }, s))
   }
 
-  /** What was written here to the files that these ops concern becomes ops first. If nothing was, all is done before anything else happens. */
-  async #take(slice: Waiting[]): Promise<void> {
+  /** What was written here to the files that these ops concern becomes ops first. If nothing was, all is done before anything else happens. Returns false if `mayApply` has refused. */
+  async #take(slice: Waiting[], mayApply: () => boolean): Promise<boolean> {
     const { journal, engine, localLog } = this.#p.replica
     // The turn lets the calls that waited finish: one that has created a file has yet to open it.
     const released = () => new Promise<void>((resolve) => localLog.whenReady(resolve)).then(() => nextTurn(this.#p.timers))
@@ -379,7 +401,10 @@ export class Inbox {
       // What a program has written while the disk worked.
       files.flushNow(inos)
     }
-    if (!journal.stopped) activity.during('receiving', () => this.#apply(slice))
+    if (journal.stopped) return true
+    if (!mayApply()) return false
+    activity.during('receiving', () => this.#apply(slice))
+    return true
   }
 
   /** Whether the log is held, and ops wait that fit only the present version of a file which the slice would change. */

@@ -159,3 +159,19 @@ test('an open whose path led into a version that has since left that path has to
   await timed(bob.s.drive!.allConflicts.resolve(Buffer.from(`/${APP}`), 'mine'))
   t.is(await late(intoFolder), 'ESTALE', 'after another device has replaced it')
 })
+
+test('a change that is made while an entry waits for its turn is not mixed with it', async (t) => {
+  const { ada, bob, user, program, timed, end } = await connected(t)
+  const { journal } = bob.s.drive!
+  const whole = journal.whole.bind(journal)
+  journal.whole = async (work) => {
+    journal.whole = whole
+    await program.writeFile(`${APP}/records/bob`, 'create', 'bob')
+    return whole(work)
+  }
+  await timed(user.writeFile(`${APP}/records/ada`, 'create', 'ada', true))
+  await end()
+  const records = (await timed(new Process(ada, 3).filesBelow(TOP))).filter((path) => !path.includes('(mixed)'))
+  t.alike(records.flatMap((path) => /records\/(ada|bob)$/.exec(path)?.[1] ?? []).sort(), ['ada', 'bob'])
+  t.is(records.filter((path) => path.endsWith('/state')).length, 2)
+})
