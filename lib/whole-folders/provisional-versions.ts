@@ -8,10 +8,11 @@ import { isDfsError } from '../errors.js'
 import type { Tasks } from '../faults/tasks.js'
 import { tidyingOf, type MergeFollower } from '../replica/after-merge.js'
 import { logOf } from '../replica/concurrency.js'
-import { SHARED_MEMORY, splitSuffix } from '../tree/companions.js'
+import { splitSuffix } from '../tree/companions.js'
 import { conflictName, isConflictName, plainName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
 import { MinorFiles } from '../tree/minor-files.js'
+import { isSharedMemory } from '../tree/tree-units.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
 import { folderId, versionNoteOf, versionNoteOp } from '../tree/whole-folders.js'
@@ -126,8 +127,8 @@ export class ProvisionalVersions implements MergeFollower {
       const temporary = { parent, name: unfinished.begin(parent) }
       try {
         edits.apply(() => must(edits.writer.move(version.ino, place, temporary, [])))
-        await edits.remove(temporary, 'folder-version')
       } finally {
+        await edits.remove(temporary, 'folder-version')
         if (!edits.isClosed) unfinished.ended(temporary.name)
       }
       return
@@ -147,7 +148,8 @@ function digestOf(tree: Tree, folder: number): string {
   for (const dir of dirs) {
     for (const { name, ino } of entriesOf(tree, dir)) {
       const [inode, role, { suffix }] = [tree.get(ino)!, minor.roleAt(dir, name), splitSuffix(name)]
-      if (role === 'cache' || role === 'lock' || suffix === SHARED_MEMORY || (suffix && inode.size === 0)) continue
+      const isIdleCompanion = suffix !== '' && inode.isFile && (inode.size === 0 || isSharedMemory(tree, inode))
+      if (role === 'cache' || role === 'lock' || isIdleCompanion) continue
       if (inode.isDir) dirs.push(ino)
       const state = inode.isDir ? [] : [inode.version, inode.ctime, inode.ctimeNs]
       hash.update(JSON.stringify([dir, name.toString('latin1'), ino, inode.mode, ...state]))

@@ -43,7 +43,8 @@ export async function saveVersion(host: SaveVersionHost, folder: Inode, rival: R
   await withCopy(host, folder, filter, (copy, temporary) => {
     const original = tree.get(folder.ino)
     if (!original?.nlink) return
-    if (!rival.wouldMix())
+    // A folder that gives way to a view is shown under a name that no second view could take.
+    if (!rival.wouldMix() && !host.folderViews.isDisplaced(original.ino))
       return replica.journal.together(() =>
         edits.apply(() => placeProvisional(host, original, copy, temporary, rival.device)),
       )

@@ -175,3 +175,15 @@ test('a change that is made while an entry waits for its turn is not mixed with 
   t.alike(records.flatMap((path) => /records\/(ada|bob)$/.exec(path)?.[1] ?? []).sort(), ['ada', 'bob'])
   t.is(records.filter((path) => path.endsWith('/state')).length, 2)
 })
+
+test('a program in the displaced folder does not give two folders one name', async (t) => {
+  const { bob, user, program, timed, states } = await connected(t)
+  await timed(user.unlink(`${APP}/records/old`))
+  const other = (await timed(program.filesBelow(TOP))).find((path) => /conflict.*state$/.test(path))!
+  await timed(program.lock(await timed(program.open(other, 'update')), [0, 1], 'write'))
+  await timed(user.writeFile(`${APP}/records/ada`, 'create', 'ada', true))
+  t.alike(
+    (await states(bob)).filter((one) => one.startsWith('app:')),
+    ['app: first'],
+  )
+})
