@@ -1,6 +1,8 @@
 /** A journal ends up beside the version of the database that is recorded for it, also if its writer cannot put it there. */
 import test from 'brittle'
+import { mock } from 'node:test'
 import { ROOT_INO } from '../../lib/tree/inode.js'
+import { PairNotes } from '../../lib/tree/pair-notes.js'
 import { listConflicts, resolveConflict } from '../../lib/vfs/conflicts.js'
 import { setKnobs } from '../helpers/knobs.js'
 import { longTest } from '../helpers/long-test.js'
@@ -180,6 +182,24 @@ test('a log stays with a version that has the content of the recorded one', asyn
   const [seen] = await Promise.all([(await openUnlocked(bob, 'new.db'))(), wait(5000)])
   t.is(seen, 'vee with ada')
   t.alike(listedOn(bob), [])
+})
+
+test('a log that a merge has put beside an equal copy returns to its database', async (t) => {
+  const { devices, wait, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob'])
+  const [ada] = devices
+  await writeAlone(ada, '-wal')
+  await run(ada, async (process) =>
+    process.writeFile(`${FOLDER}/copy.db`, 'create', (await process.readFile(MAIN))!, true),
+  )
+  // A merge records no pairs.
+  const notes = mock.method(PairNotes.prototype, 'add', () => {})
+  await run(ada, (process) => process.rename(LOG, `${FOLDER}/copy.db-wal`)).finally(() => notes.mock.restore())
+  const [seen] = await Promise.all([(await openUnlocked(ada))(), wait(5000)])
+  t.is(seen, 'nobody with ada')
+  ada.crash(1)
+  ada.boot()
+  await wait(5000)
+  t.alike((await new Process(ada, 1).filesBelow(FOLDER)).sort(), [MAIN, LOG, `${FOLDER}/copy.db`])
 })
 
 test('a log without a record belongs to its neighbor, unless the two are concurrent', async (t) => {

@@ -30,10 +30,10 @@ export class PairRepairs {
     const fit = found.database && this.#tree.pairs.fit(found.database, journal)
     if (fit === 'belongs' || (!fit && !record?.database)) return undefined
     if (companions.isOrdinary(journal, found.place.dir, found.place.name)) return undefined
-    if (fit === 'equal') return () => this.#tree.recordPair(journal)
     const database = record?.database && rows.pairs.holderOf(record.database)
-    if (this.#isOpen(journal)) return 'in use'
     const move = database && this.#moving(journal, found, database)
+    if (fit === 'equal' && !move) return () => this.#tree.recordPair(journal)
+    if (this.#isOpen(journal)) return 'in use'
     const copy = move ?? (record?.database && this.#copying(journal, found, record.database))
     return copy ?? this.#separating(journal, found)
   }

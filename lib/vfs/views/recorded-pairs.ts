@@ -103,8 +103,9 @@ export class RecordedPairs {
   /** Whether a merge, and no program, has left a recorded journal without its database. */
   #isDisplaced(journal: Inode, { place, database }: JournalPlace): boolean {
     const { rows, companions } = this.#replica.tree
-    if (!rows.pairs.of(journal.version).at(0)?.database || (database && !this.isForeign(database, journal)))
-      return false
+    // A copy with equal contents does not stand in for a database that still exists, and may be unusable without its journal.
+    const isAtHome = database && (journal.stored.size === 0 || this.fit(database, journal) === 'belongs')
+    if (!rows.pairs.of(journal.version).at(0)?.database || isAtHome) return false
     return !companions.isOrdinary(journal, place.dir, place.name)
   }
 }
