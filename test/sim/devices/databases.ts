@@ -11,6 +11,7 @@ import type { World } from './world.js'
 
 const NAMES = ['ada', 'bob', 'cyd', 'dan', 'eve']
 const ROUND_MS = 2500
+const SET_ASIDE_TRIES = 10
 
 export async function runDatabases(seed: number, options: Options = {}): Promise<Result> {
   const world = worldOf(seed, { ...options, layers: 'all', units: ['journal', 'wal'] }, { mayHaveUnits: true })
@@ -70,14 +71,15 @@ async function play(world: World): Promise<void> {
       world.goes(odd)
     }
     await wait(15_000)
-    const setAside = (): unknown => others[0].s.replica.roster.setAside(odd.publicKey)
-    try {
-      setAside()
-    } catch (error) {
-      // A device that has never heard from the other counts from the first attempt, and asks the user to try again.
-      if (!isDfsError(error, 'EBUSY')) throw error
-      await wait(6000)
-      setAside()
+    for (let tries = 1; ; tries++) {
+      try {
+        others[0].s.replica.roster.setAside(odd.publicKey)
+        break
+      } catch (error) {
+        // The user is asked to try again if the other device was never heard of, or its entries are still arriving.
+        if (!isDfsError(error, 'EBUSY') || tries === SET_ASIDE_TRIES) throw error
+        await wait(6000)
+      }
     }
     await wait(FINAL_MS)
   }
