@@ -2,11 +2,11 @@
 import { isTidying } from '../log/facts.js'
 import { S_IFDIR, S_IFMT } from '../log/fields.js'
 import { INO_HIGH, isFactual, type Op, type RenameOp, type UnlinkOp, type XattrOp } from '../log/ops.js'
-import { logOf } from '../replica/concurrency.js'
 import type { Replica } from '../replica/replica.js'
 import { splitSuffix } from '../tree/companions.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
 import type { Inode } from '../tree/inode.js'
+import { TEMPORARY } from '../tree/system-folder.js'
 import type { Tree } from '../tree/tree.js'
 import { folderName } from '../tree/tree-units.js'
 import {
@@ -50,8 +50,11 @@ export function putsAside(op: Op, folder: Inode): boolean {
   return op.type === 'rename' && op.ino === folder.ino && isForVersion(op) && isPutAside(op.newName)
 }
 
-/** Whether an op may begin to delete a folder, or passes the folder over in a resolution. `inc` is its log. */
-export function discards(tree: Tree, op: Op, inc: number, folder: Inode): boolean {
+/**
+ * Whether an op may begin to delete a folder, or passes the folder over in a resolution. `isNew` tells the files that were
+ * created while a program here was using the folder.
+ */
+export function discards(tree: Tree, op: Op, folder: Inode, isNew: (ino: number) => boolean): boolean {
   if (op.type === 'rename') return op.ino === folder.ino && isForVersion(op) && !op.newName.equals(plainName(op.name))
   if (op.type !== 'unlink' || isTidying(op)) return false
   if (op.ino === folder.ino) return true
@@ -59,7 +62,7 @@ export function discards(tree: Tree, op: Op, inc: number, folder: Inode): boolea
   if (!parent?.nlink || !tree.isWithin(parent, folder)) return false
   if (isConflictName(folderName(tree, folder))) return true
   // Programs that take turns remove their own journals and temporary files.
-  const isTemporary = !removed || (logOf(op.ino) === inc && op.time.sec - removed.mtime < TEMPORARY_SEC)
+  const isTemporary = !removed || (isNew(op.ino) && op.time.sec - removed.mtime < TEMPORARY_SEC)
   return !isTemporary && !splitSuffix(op.name).suffix
 }
 
@@ -164,7 +167,7 @@ export class LogChanges {
     for (let op; (op = recentOp(this.replica, this.inc * INO_HIGH + this.#to)); this.#to++) {
       if (this.#deletesWholeFolder(op)) this.#last.set(op.ino, this.#to)
       // Choosing a version counts as a change, so that the opposite choice on another device cannot delete it.
-      const places = isChoice(op) ? [op.ino] : placesOf(tree, op)
+      const places = isChoice(op) || keepsProvisional(tree, op) ? [op.ino] : placesOf(tree, op)
       const changed = places.flatMap((ino) => folders.allAround(ino))
       if (changed.length === 0 || isMinor(tree, minor, op)) continue
       for (const { ino } of changed) this.#last.set(ino, this.#to)
@@ -193,4 +196,10 @@ function isChoice(op: Op): op is RenameOp | XattrOp {
     noteWrittenBy(op)?.isChosen === true ||
     (op.type === 'rename' && isConflictName(op.name) && plainName(op.name).equals(op.newName))
   )
+}
+
+/** Its device deletes such a version when its programs have ended, and must not delete one that a user has put elsewhere. */
+function keepsProvisional(tree: Tree, op: Op): op is RenameOp {
+  const moved = op.type === 'rename' && isConflictName(op.name) && !op.newName.includes(TEMPORARY) && tree.get(op.ino)
+  return Boolean(moved && moved.nlink > 0 && versionNoteOf(tree, moved)?.provisional?.digest)
 }

@@ -28,6 +28,7 @@ import { folderWithId, isPutAside, versionNoteOf, WholeFolders, type VersionNote
 import { TreeWriter } from '../tree/writer/tree-writer.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
+import { RecentMap } from '../util/recent-map.js'
 import type { Warnings } from '../util/warnings.js'
 import type { FolderList } from '../vfs/folder-list.js'
 import { CheckoutSaver, type CheckoutSaverHost, type Switch } from './checkout-saver.js'
@@ -47,6 +48,7 @@ const RETRY_MS = { first: 2000, longest: 300_000 }
 /** The other device's changes wait too, so after this time a version is saved in the middle of a transaction. */
 const MAX_TRANSACTION_WAIT_MS = 60_000
 const TRANSACTION_POLL_MS = 100
+const MAX_NEW_FILES = 4096
 const WAITING = 'changes from other devices are waiting, because a folder in conflict has to be saved first and'
 
 export interface VersionSaverHost extends CheckoutSaverHost, Pick<FolderViewsHost, 'order'> {
@@ -69,6 +71,8 @@ export class VersionSaver implements MergeGate, MergeFollower {
   /** The checkouts to save, by git directory, each with the device whose change is waiting. */
   readonly #dueCheckouts = new Map<number, { change: Switch; rival: Buffer }>()
   readonly #checkouts: CheckoutSaver
+  /** The files that other devices have created in a folder while a program here had one open for writing. */
+  readonly #newFiles = new RecentMap<number, true>(MAX_NEW_FILES)
   readonly #retry: Alarm
   readonly #backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest)
   #saving: Promise<void> | undefined
@@ -207,7 +211,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
       const maySave = this.#mayWrite && folder.nlink > 0
       const changers = changersOf(folder.ino)
       const isLeaving = changers.length > 0 || moved.has(folder) || entry.ops.some((op) => putsAside(op, folder))
-      const isAtStake = entry.ops.some((op) => discards(tree, op, entry.inc, folder))
+      const isAtStake = entry.ops.some((op) => discards(tree, op, folder, (ino) => this.#newFiles.has(ino)))
       const counted = isLeaving ? 'open' : isAtStake ? 'writable' : 'locked'
       // A program may make its first change while the folder is being copied.
       const wouldMix = (): boolean => changed.has(folder) && this.#hasUnseenChanges(folder.ino, entry, context)
@@ -217,6 +221,9 @@ export class VersionSaver implements MergeGate, MergeFollower {
         this.#due.set(folder.ino, isNeeded ? { device, wouldMix } : this.#due.get(folder.ino))
         isHeld = true
       } else if (changed.has(folder)) mixed.add(folder.ino)
+      const created = entry.ops.filter((op) => op.type === 'create')
+      if (created.length > 0 && this.#isInUse(folder, folders, 'writable'))
+        for (const { ino } of created) this.#newFiles.set(ino, true)
     }
     for (const ino of isHeld ? [] : mixed) {
       const changers = changersOf(ino)

@@ -13,7 +13,7 @@ async function connected(t: Assert) {
   const [ada, bob] = devices
   const timed = async <T>(call: Promise<T>): Promise<T> => (await Promise.all([call, wait(2000)]))[0]
   const [user, program] = [new Process(ada, 1), new Process(bob, 2)]
-  await timed(program.writeFile(`${APP}/records/old`, 'create', 'old', true))
+  await timed(user.writeFile(`${APP}/records/old`, 'create', 'old', true))
   const state = await timed(program.open(`${APP}/state`, 'update'))
   const text = async (process: Process, path: string): Promise<string> => String(await timed(process.readFile(path)))
   /** The folders that have a file `state`, other than mixtures, each with its text. */
@@ -127,6 +127,8 @@ test('connected devices take turns in a whole folder, whichever of its files the
   const { ada, user, program, state, timed, states, end } = await connected(t)
   const [own, outside] = await timed(Promise.all([APP, TOP].map((dir) => user.open(`${dir}/own`, 'create'))))
   const tryLock = (file: typeof own): Promise<unknown> => timed(user.lock(file, [0, 1], 'write').catch(String))
+  await timed(program.lock(state, [0, 1], 'read'))
+  t.ok(await timed(user.lock(own, [0, 1], 'read').catch(String)), 'readers take turns too')
   await timed(program.lock(state, [0, 1], 'write'))
   await timed(program.write(state, 0, 'later'))
   t.ok(await tryLock(own), 'it is refused')
@@ -186,4 +188,34 @@ test('a program in the displaced folder does not give two folders one name', asy
     (await states(bob)).filter((one) => one.startsWith('app:')),
     ['app: first'],
   )
+})
+
+test('an unchanged version stays if a user has kept it meanwhile', async (t) => {
+  for (const how of ['move', 'resolution']) {
+    const { ada, bob, user, timed, meet, states, end, program } = await connected(t)
+    await timed(user.unlink(`${APP}/records/old`))
+    await meet()
+    const version = (await timed(user.filesBelow(TOP))).find((path) => /conflict.*state$/.test(path))!.slice(0, -6)
+    if (how === 'move') await timed(user.rename(version, `${TOP}/app (bob)`))
+    else await timed(ada.s.drive!.allConflicts.resolve(Buffer.from(`/${APP}`), 'both'))
+    await timed(program.exit())
+    await meet()
+    await end()
+    await meet(ada, bob)
+    t.alike(await states(bob), ['app (bob): first', 'app: first'], how)
+    t.is(String(await timed(user.readFile(`${TOP}/app (bob)/records/old`))), 'old')
+    t.alike(await ada.s.drive!.allConflicts.list(), [])
+  }
+})
+
+test('a lock that an earlier daemon has granted passes to one version', async (t) => {
+  const { ada, bob, user, program, timed, meet, states } = await connected(t)
+  await timed(program.exit())
+  const { order, paths } = bob.s.drive!
+  const free = order.deviceLocks!.reserve([(await paths.stat(`/${APP}/state`)).ino], [])
+  await timed(user.writeFile(`${APP}/state`, 'replace', 'edit', true))
+  t.alike(await states(bob), ['app (conflict, ada): edit', 'app: first'])
+  free()
+  await meet(ada, bob)
+  t.alike(await states(bob), ['app: edit'])
 })

@@ -51,7 +51,7 @@ export interface DeviceLocksHost {
   readonly reader: Pick<ReadEngine, 'read'>
   readonly replica: Replica
   readonly settings: Pick<Settings, 'get'>
-  readonly posix: { readonly watchers: Watchers }
+  readonly posix: { readonly watchers: Watchers; readonly holders: Set<(ino: number) => boolean> }
 }
 
 interface Call {
@@ -75,7 +75,7 @@ export class DeviceLocks {
   /** The locked files that had already lost their name in a merge when they were locked. */
   readonly #displaced = new Set<FileView>()
   /** The files whose locks programs got from an earlier daemon, and still rely on. */
-  readonly #reserved = new Set<{ inos: readonly number[]; keys: FileKey[]; shared: FileKey[] }>()
+  readonly #reserved = new Set<{ nodes: readonly number[]; keys: FileKey[]; shared: FileKey[] }>()
   /** Programs that wait in the table. */
   readonly #asks = new Map<number, (result: LockResult) => void>()
   /** The journal mode of SQLite databases, at the version at which it was read. */
@@ -92,6 +92,8 @@ export class DeviceLocks {
     this.#host = host
     this.#views = views
     this.#folders = new FolderKeys(host.replica.tree)
+    // A reservation goes by node, so that it passes to a saved version of its folder as an open file does.
+    host.posix.holders.add((ino) => this.#reserved.size > 0 && this.reserved.includes(ino))
     this.#reconnectedMs = host.tasks.log.wasInterrupted(RECENT_FAULT_MS)
       ? host.timers.nowMs() + RECONNECT_MS
       : -Infinity
@@ -142,7 +144,7 @@ export class DeviceLocks {
 
   /** The inodes whose locks programs got from an earlier daemon. Their handles fail, but the programs may go on by path. */
   get reserved(): number[] {
-    return [...this.#reserved].flatMap(({ inos }) => inos)
+    return [...this.#reserved].flatMap(({ nodes }) => nodes.map((node) => this.#views.nodes.inodeOf(node)))
   }
 
   /**
@@ -162,7 +164,7 @@ export class DeviceLocks {
       const key = this.#host.replica.tree.keyOf(dir, name)
       for (const list of key ? [keys, shared] : []) list.push({ name: key!.toString('latin1'), inode: idOfName(key!) })
     }
-    const reserved = { inos, keys, shared }
+    const reserved = { nodes: inos.map((ino) => this.#views.nodes.nodeOf(ino)), keys, shared }
     this.#reserved.add(reserved)
     return () => {
       this.#reserved.delete(reserved)
@@ -285,8 +287,7 @@ export class DeviceLocks {
 
   #isReserved(request: LockRequest): boolean {
     if (this.#reserved.size === 0) return false
-    const ino = this.#views.nodes.inodeOf(request.ino)
-    if ([...this.#reserved].some(({ inos }) => inos.includes(ino))) return true
+    if ([...this.#reserved].some(({ nodes }) => nodes.includes(request.ino))) return true
     const view = this.#viewOf(request)
     const file = view && this.#keyOf(view)
     return file !== undefined && this.#hasReserved(file, 'keys')
@@ -324,9 +325,10 @@ export class DeviceLocks {
 
   /**
    * The mode of the delegation that a call needs, or undefined if that is not known yet. The users of a database in WAL
-   * mode share memory, so they must all be on one device.
+   * mode share memory, so they must all be on one device. So must those of a whole folder.
    */
   #neededMode(view: FileView, { request, mode }: Call): LockMode | undefined {
+    if (this.#folderNameOf(view) !== undefined) return 'write'
     if (mode === 'write' || !isSqliteLock(request)) return mode
     const header = this.#headers.get(view)
     if (!header || header.version !== view.main!.version) return undefined
@@ -456,21 +458,31 @@ export class DeviceLocks {
   /** The key of the delegation that a lock needs. */
   #sharedKeyOf(view: FileView): FileKey | undefined {
     const key = this.#keyOf(view)
-    const name = key && this.#host.replica.settings.keepsFoldersWhole && this.#folders.nameFor(view, view.original!)
+    const name = key && this.#folderNameOf(view)
     return name ? { name, inode: key.inode } : key
+  }
+
+  #folderNameOf(view: FileView): string | undefined {
+    const file = this.#host.replica.settings.keepsFoldersWhole ? view.original : undefined
+    return file && this.#folders.nameFor(view, file)
+  }
+
+  /** The mode in which other devices have to respect a lock. */
+  #sharedModeOf(view: FileView, mode = this.#table.strongest(view.node)): LockMode | undefined {
+    return mode && this.#folderNameOf(view) !== undefined ? 'write' : mode
   }
 
   /** Without other devices there is nobody to tell. One that connects later gets the result of `#lasting`. */
   #claim(view: FileView, mode: LockMode): void {
     const file = this.#keptMounts > 0 && !this.delegations.isAlone ? this.#sharedKeyOf(view) : undefined
-    if (file) this.delegations.claims.add(file, mode)
+    if (file) this.delegations.claims.add(file, this.#sharedModeOf(view, mode)!)
   }
 
   #lasting(): Claim[] {
     if (this.#keptMounts === 0) return []
     const claims = [...this.#reserved].flatMap(({ shared }) => shared.map((file): Claim => ({ file, mode: 'write' })))
     for (const view of this.#locked.values()) {
-      const [file, mode] = [this.#sharedKeyOf(view), this.#table.strongest(view.node)]
+      const [file, mode] = [this.#sharedKeyOf(view), this.#sharedModeOf(view)]
       if (file && mode) claims.push({ file, mode })
     }
     return claims
@@ -485,7 +497,7 @@ export class DeviceLocks {
 
   #use(file: FileKey): LockMode | undefined {
     if (this.#hasReserved(file, 'shared') || this.#names.has(file)) return 'write'
-    const modes = this.#lockedAs(file).map(({ node }) => this.#table.strongest(node))
+    const modes = this.#lockedAs(file).map((view) => this.#sharedModeOf(view))
     return modes.includes('write') ? 'write' : modes[0]
   }
 

@@ -1,6 +1,7 @@
 /**
  * Changes to different files of a whole folder conflict too, so devices have to take turns in all of it. Towards other
- * devices, a lock on any of its files therefore stands for one name in the folder.
+ * devices, a lock on any of its files therefore stands for one name in the folder. It is exclusive even if its program only
+ * reads: readers create write-ahead logs, and two of them that go on to write different files would wait for each other.
  */
 import type { Inode } from '../../tree/inode.js'
 import type { Tree } from '../../tree/tree.js'
