@@ -30,7 +30,7 @@ import { closedBy, letsOwnerIn, readingBits } from '../tree/permissions.js'
 import { closeVersion } from '../tree/close-version.js'
 import { conflictName } from '../tree/conflict-name.js'
 import { ROOT_INO, WAS_APPENDED_TO, type Inode } from '../tree/inode.js'
-import { SNAPSHOT_XATTR } from '../tree/system-folder.js'
+import { SNAPSHOT_XATTR, TEMPORARY } from '../tree/system-folder.js'
 import type { Outcome, TreeSealer } from '../tree/tree.js'
 import type { Exceptions } from '../tree/writer/attributes.js'
 import { originalOf, type Original } from '../tree/writer/original.js'
@@ -272,7 +272,10 @@ class Rebase {
     else if (was?.isDir && was.nlink > 0 && was.ino !== ROOT_INO) {
       const place = this.#old.tree.rows.findName(was.parent, was.ino)
       const parent = this.#dir(was.parent)
-      const name = place ? this.#old.tree.openName(place.key, place.name) : Buffer.from('recovered')
+      const former = place && this.#old.tree.openName(place.key, place.name)
+      // A removed device has made this copy. Without its rename, the work in it would stay under a hidden name.
+      const isHidden = former?.includes(TEMPORARY) && this.#old.isRejected(this.#old.tree.rows.named(was.parent, place!.key)!.op)
+      const name = isHidden ? this.#places.conflictName(parent, Buffer.from('recovered')) : former ?? Buffer.from('recovered')
       this.#places.vacate({ parent, name })
       const there = this.#made.has(was.ino) ? undefined : this.#places.lookup(parent, name)
       // Two snapshots with the same name must stay apart.

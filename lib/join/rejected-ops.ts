@@ -8,6 +8,7 @@
  */
 import { INO_HIGH, type SetAttrOp } from '../log/ops.js'
 import type { Inode } from '../tree/inode.js'
+import type { Tree } from '../tree/tree.js'
 import { decodeUndo, type Image, type UndoRecord } from '../tree/undo-record.js'
 import { undo } from '../tree/undo.js'
 import type { FormerIndex } from './former-index.js'
@@ -31,7 +32,7 @@ export function undoRejected(old: FormerIndex): void {
       if (isUnwanted && !isBuiltOn(record, changed)) undo(tree.rows, record)
       else if (!isUnwanted && op?.type === 'setattr' && record.every((image) => image.t === 'inode'))
         for (const { ino } of record) attributes.set(ino, { ...setBy(op, tree.get(ino)), ...attributes.get(ino) })
-      else for (const image of record) changed.add(rowOf(image))
+      else for (const image of record) changed[isFreeAgain(tree, image) ? 'delete' : 'add'](rowOf(image))
     }
   }
   for (const [ino, values] of attributes) {
@@ -60,6 +61,12 @@ function setBy(op: SetAttrOp, inode: Inode | undefined): Partial<Inode> {
 function rowOf(image: Image): string {
   if (image.t === 'dentry') return `${image.parent}/${image.key.toString('latin1')}`
   return image.t === 'names' ? `${image.ino}/` : String(image.ino)
+}
+
+/** A name that later ops have only used in passing, as that of a journal, does not stand in the way of its former file. */
+function isFreeAgain(tree: Tree, image: Image): boolean {
+  if (image.t !== 'dentry' || image.old || !tree.get(image.parent)?.nlink) return false
+  return !tree.rows.named(image.parent, image.key)
 }
 
 function isBuiltOn(record: UndoRecord, changed: ReadonlySet<string>): boolean {

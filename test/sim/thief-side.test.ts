@@ -12,6 +12,7 @@ import { SimKeeper } from './devices/keeper.js'
 import type { Liar } from './devices/liar.js'
 import { FINAL_MS, put } from './devices/scripted.js'
 import { devicesWithDatabase, FOLDER, versionsOn } from './devices/scripted-databases.js'
+import { Process } from './devices/units/process.js'
 import { World } from './devices/world.js'
 
 async function start<Third extends SimDevice | SimKeeper>(t: Assert, addThird: (world: World) => Third) {
@@ -131,6 +132,44 @@ test('two removers do not get late changes of their own targets from a third dev
   t.absent([ada, cyd, eve].some(({ s }) => s.replica.removedLogs.hasRejected))
   t.ok(['ada', 'cyd', 'eve'].every((name) => ada.lookup(ROOT_INO, name)))
   for (const d of [cyd, eve]) t.alike(dump(d), dump(ada))
+})
+
+test('a log that the thief has removed comes back, although a member has used its name since', async (t) => {
+  const { devices, meet, wait, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+  const [ada, bob, cyd] = devices
+  const log = `${FOLDER}/app.db-wal`
+  const timed = (call: Promise<unknown>) => Promise.all([call, wait(2000)])
+  await meet()
+  remove(ada, bob)
+  for (const suffix of ['-wal', ''] as const) await writeAlone(cyd, suffix)
+  await meet(bob, cyd)
+  await timed(new Process(bob, 1).unlink(log))
+  await meet(bob, cyd)
+  await timed(new Process(cyd, 1).writeFile(log, 'create', ''))
+  await timed(new Process(cyd, 1).unlink(log))
+  ada.world.removed(bob)
+  await meet(ada, cyd)
+  await wait(FINAL_MS)
+  t.ok(hasResynced(cyd))
+  t.alike(await versionsOn(ada), ['cyd with cyd'])
+})
+
+test('work in a copy that the thief has made does not stay under its temporary name', async (t) => {
+  const { devices, meet, wait } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+  const [ada, bob, cyd] = devices
+  const timed = (call: Promise<unknown>) => Promise.all([call, wait(2000)])
+  await meet()
+  remove(ada, bob)
+  await timed(new Process(bob, 1).mkdir('.dfs-copy-1'))
+  await timed(new Process(bob, 1).mkdir('.dfs-copy-1/records'))
+  await timed(new Process(bob, 1).rename('.dfs-copy-1', 'app'))
+  await meet(bob, cyd)
+  await timed(new Process(cyd, 1).writeFile('app/records/work', 'create', 'work', true))
+  ada.world.removed(bob)
+  await meet(ada, cyd)
+  await wait(FINAL_MS)
+  t.ok(await new Process(ada, 1).exists('recovered (conflict, cyd, 2024-01-01)/records/work'))
+  t.absent(ada.lookup(ROOT_INO, '.dfs-copy-1'))
 })
 
 test('a change of attributes does not pair a late checkpoint with the earlier log', async (t) => {
