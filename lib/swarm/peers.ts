@@ -489,7 +489,7 @@ export class Peers {
         case 'ownAhead': if (this.#drive.replica.localLog) this.#lost.ahead(e.peer, e.log, e.seq); break
         // Of a device that can read, AnewWatch sees to it.
         case 'needSnapshot':
-          this.#keeper?.lacking(e.peer)
+          this.#keeper?.lacking(e.peer, () => (this.#drive.log.heads().get(this.#drive.log.find(e.log.incarnation)) ?? 0) < e.from)
           if (![...this.#peers.keys()].some((peer) => this.#anew.isWriter(peer))) void this.mesh.reachWriters()
           break
         case 'receipt':

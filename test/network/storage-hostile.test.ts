@@ -248,8 +248,15 @@ test('a snapshot that was forged, cut short, mixed up or made longer is not take
     t.absent(kept.head, what)
     sent.length = 0
   }
-  offer((x) => give(x, head, pieces))
+  offer((x) => {
+    keeper.up('y', 'storage')
+    keeper.lacking('y', () => true)
+    give(x, head, pieces)
+  })
   t.ok(kept.head?.hash.equals(one.end.hash), 'the true one it takes')
+  nowMs += 100_000
+  keeper.tick()
+  t.is(sent.pop()?.type, 'wantSnapshot', 'a peer is asked for a gap that the snapshot of another has left open')
 })
 
 test('an older snapshot is no more than lag: what is missing comes from whoever has it', async (t) => {

@@ -30,5 +30,5 @@ longTest('with the boxes of release 9a4394ee, the thief obtains a secret', async
 longTest('seeds that have found faults', async (t) => {
   for (const seed of [23, 27, 54, 162])
     t.ok((await runRemoval(seed, { ...PLAIN, isHonest: true })).synced > 0, `seed ${seed}`)
-  for (const seed of [168, 198]) t.ok((await runRemoval(seed)).synced > 0, `seed ${seed}`)
+  for (const seed of [168, 198, 96_018, 96_024]) t.ok((await runRemoval(seed)).synced > 0, `seed ${seed}`)
 })

@@ -105,8 +105,8 @@ export class Claims {
       if (claim.first <= next) return
       if (!best || claim.seq > best[1].seq) best = [peer, claim]
     }
-    if (!best || best[1].isReported) return
-    best[1].isReported = true
+    if (!best || best[1].reportedFrom === next) return
+    best[1].reportedFrom = next
     this.#emit({ type: 'needSnapshot', peer: best[0], log: log.name, from: next })
   }
 

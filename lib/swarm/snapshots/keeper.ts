@@ -40,6 +40,8 @@ export class SnapshotKeeper {
   readonly #taker = new SnapshotTaker()
   /** Entries are missing that nobody gives any more: who says so. */
   readonly #lacks = new Set<GiverKind>()
+  /** The gaps that each peer is past. If the snapshot of another leaves one open, that peer is asked itself. */
+  readonly #gaps = new Map<Peer, (() => boolean)[]>()
   readonly #retry = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS)
   /** Peers that know of an ended log that the snapshot does not show. For a full device, with all the ended logs that it knows. */
   readonly #ahead = new Map<Peer, readonly Buffer[]>()
@@ -67,13 +69,15 @@ export class SnapshotKeeper {
   down(peer: Peer): void {
     this.#peers.delete(peer)
     this.#ahead.delete(peer)
+    this.#gaps.delete(peer)
     this.#do(this.#taker.peerDown(peer))
   }
 
   /** A peer has what follows upon entries that this device lacks, and nobody gives these. */
-  lacking(peer: Peer): void {
+  lacking(peer: Peer, isOpen: () => boolean): void {
     const kind = this.#peers.get(peer)?.kind
     if (kind) this.#lacks.add(kind)
+    if (kind) this.#gaps.getOrInsert(peer, []).push(isOpen)
   }
 
   message(peer: Peer, m: SnapshotBegin | SnapshotPiece | SnapshotEnd | SnapshotRefused): void {
@@ -88,10 +92,11 @@ export class SnapshotKeeper {
     if (this.#taker.peer !== undefined || nowMs < this.#nextMs) return
     // Whose word is not enough to have a device that may write make one may himself be asked: what he has begins with its head.
     const isDue = this.#holder.isDue || this.#lacks.has(kind)
-    if (!isDue && this.#ahead.size === 0) return
+    for (const [peer, gaps] of this.#gaps) if (!gaps.some((isOpen) => isOpen())) this.#gaps.delete(peer)
+    if (!isDue && this.#ahead.size + this.#gaps.size === 0) return
     if (kind === 'storage' && nowMs - this.#fullMs < KEEPERS_AFTER_MS) return
     // In turn.
-    const [first] = [...this.#peers].filter(([peer, p]) => p.kind === kind && (isDue || this.#ahead.has(peer))).sort(([, a], [, b]) => a.askedMs - b.askedMs)
+    const [first] = [...this.#peers].filter(([peer, p]) => p.kind === kind && (isDue || this.#ahead.has(peer) || this.#gaps.has(peer))).sort(([, a], [, b]) => a.askedMs - b.askedMs)
     if (!first) return
     first[1].askedMs = nowMs
     this.#do(this.#taker.take(nowMs, first[0]))
@@ -116,6 +121,7 @@ export class SnapshotKeeper {
           case 'complete':
             this.#holder.complete(e.hash, e.head, this.#ahead.get(e.peer))
             this.#lacks.clear()
+            this.#gaps.delete(e.peer)
             this.#retry.reset()
             this.#nextMs = this.#timers.nowMs() + FIRST_RETRY_MS
             this.#ahead.clear()
