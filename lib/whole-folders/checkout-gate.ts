@@ -5,7 +5,7 @@ import { delay } from '../util/wait.js'
 import type { CheckoutJudge } from './checkout-judge.js'
 import { checkoutCopies, type CheckoutVersion } from './checkout-versions.js'
 import { checkoutConflictOf, type FolderConflictsHost } from './folder-conflicts.js'
-import type { SaveVersionHost } from './save-version.js'
+import type { SaveVersionHost } from './save-version-host.js'
 
 /** For all commands together. It is longer than the wait for the version of a connected device. */
 const WAIT_MS = 40_000

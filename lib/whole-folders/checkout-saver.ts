@@ -23,7 +23,8 @@ import type { FolderList } from '../vfs/folder-list.js'
 import { checkoutEntries, trackedUnits, type CheckoutFolders } from './checkout-files.js'
 import { checkoutVersions, isByDfs, OwnSwitches } from './checkout-versions.js'
 import { must, type FolderCopy } from './folder-copy.js'
-import { appliedOps, withCopy, type SaveVersionHost } from './save-version.js'
+import type { SaveVersionHost } from './save-version-host.js'
+import { appliedOps, withCopy } from './save-version.js'
 import { recentOp } from './version-edits.js'
 
 export interface CheckoutSaverHost extends SaveVersionHost {

@@ -10,7 +10,7 @@ import type { Tree } from '../tree/tree.js'
 import { folderId, folderWithId, versionNoteOf, type CheckoutNote, type VersionNote } from '../tree/whole-folders.js'
 import type { FolderList } from '../vfs/folder-list.js'
 import type { CheckoutFolders } from './checkout-files.js'
-import type { SaveVersionHost } from './save-version.js'
+import type { SaveVersionHost } from './save-version-host.js'
 import { isConflictName } from '../tree/conflict-name.js'
 import { TABLES_LIST } from '../git/reftables.js'
 

@@ -21,7 +21,7 @@ import { Alarm } from '../util/alarm.js'
 import type { FolderList } from '../vfs/folder-list.js'
 import { must, type FolderCopy } from './folder-copy.js'
 import { openFilesIn, type FolderViewsHost } from './folder-views.js'
-import type { SaveVersionHost } from './save-version.js'
+import type { SaveVersionHost } from './save-version-host.js'
 import { placeOf } from './version-edits.js'
 
 const TASK = 'whole-folders'

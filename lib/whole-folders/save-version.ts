@@ -10,24 +10,14 @@ import { foldersFrom } from '../tree/inode-permissions.js'
 import type { Inode } from '../tree/inode.js'
 import { folderId, isPutAside, liesIn, MIXED_MARK, versionNoteOp } from '../tree/whole-folders.js'
 import type { Place } from '../tree/writer/tree-writer.js'
-import type { Unfinished } from '../vfs/temporary-names.js'
-import type { FileViews } from '../vfs/views/file-views.js'
 import { FolderCopy, must, type EntryFilter } from './folder-copy.js'
-import type { FolderViews } from './folder-views.js'
 import { ownEntries } from './own-entries.js'
 import { placeProvisional } from './provisional-versions.js'
-import { placeForCopies, placeOf, type VersionEdits, type VersionEditsHost } from './version-edits.js'
+import type { SaveVersionHost } from './save-version-host.js'
+import { placeForCopies, placeOf } from './version-edits.js'
 
 /** A note has to fit into an extended attribute. */
 const MAX_NOTED_LOGS = 500
-
-export interface SaveVersionHost extends VersionEditsHost {
-  readonly device: { readonly publicKey: Buffer }
-  readonly unfinished: Unfinished
-  readonly edits: VersionEdits
-  readonly folderViews: FolderViews
-  readonly fileViews: FileViews | undefined
-}
 
 export interface Rival {
   /** The device whose change is waiting. */
