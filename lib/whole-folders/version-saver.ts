@@ -11,7 +11,7 @@
 import { isDfsError, type DfsError } from '../errors.js'
 import type { Tasks } from '../faults/tasks.js'
 import { foldersUpFrom } from '../git/directories.js'
-import { INO_HIGH, type FactualOp } from '../log/ops.js'
+import { INO_HIGH, type FactualOp, type Op } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
 import type { CausalEngine } from '../order/causal/engine.js'
 import type { Arrived } from '../order/engine.js'
@@ -74,6 +74,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
   /** The files that other devices have created in a folder while a program here had one open for writing. */
   readonly #newFiles = new RecentMap<number, true>(MAX_NEW_FILES)
   readonly #retry: Alarm
+  readonly #holdAlarm: Alarm
   readonly #backoff = new Backoff(RETRY_MS.first, RETRY_MS.longest)
   #saving: Promise<void> | undefined
   /** When the entries that are held back first waited for a transaction. All folders share the time limit. */
@@ -84,6 +85,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
     this.#host = host
     this.#checkouts = new CheckoutSaver(host)
     this.#retry = new Alarm(host.timers)
+    this.#holdAlarm = new Alarm(host.timers)
     // The ops of the open batch are taken back, and their numbers are used again.
     host.replica.localLog.holding.on(() => this.#changes.clear())
   }
@@ -172,6 +174,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#retry.close()
+    this.#holdAlarm.close()
     this.#host.edits.close()
     if (!this.#host.replica.localLog.isHeld) await this.#saving
   }
@@ -193,6 +196,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
   #examine(entry: Arrived, context: Vector, arriving: ArrivingChanges, folders: WholeFolders): boolean {
     const { tree, replica } = this.#host
     if (entry.ops.length === 0 || this.#isOwn(entry.inc)) return true
+    if (replica.localLog.isHeld && this.#mustFollowHold(entry, folders)) return false
     const unseen = this.#firstUnseenOps(entry, context)
     if (unseen.size === 0 && filesInUse(this.#host).next().done && this.#host.files.dirtyBytes === 0) return true
     const changersOf = (folder: number): number[] =>
@@ -233,6 +237,21 @@ export class VersionSaver implements MergeGate, MergeFollower {
       this.#mixing.getOrInsert(entry, []).push({ ino, devices })
     }
     return !isHeld
+  }
+
+  /** No version can be saved while the log is held, so an entry waits if programs are working in one of its folders. */
+  #mustFollowHold(entry: Arrived, folders: WholeFolders): boolean {
+    const { tree, replica, inbox } = this.#host
+    const foldersOf = (ops: readonly Op[]): Inode[] => {
+      const changes = new ArrivingChanges(tree, folders)
+      return ops.flatMap((op) => changes.foldersOf(op))
+    }
+    const waiting = new Set(foldersOf(replica.localLog.waitingOps()))
+    const mustWait = [...new Set(foldersOf(entry.ops))].some(
+      (folder) => waiting.has(folder) || this.#isInUse(folder, folders, 'open'),
+    )
+    if (mustWait) this.#holdAlarm.after(TRANSACTION_POLL_MS, () => inbox.kick())
+    return mustWait
   }
 
   /** Whether this device has changed a folder in a way that the entry has not seen. */

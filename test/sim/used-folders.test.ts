@@ -219,3 +219,25 @@ test('a lock that an earlier daemon has granted passes to one version', async (t
   await meet(ada, bob)
   t.alike(await states(bob), ['app: edit'])
 })
+
+test('a program that works while the log is held stays in one version', async (t) => {
+  const { ada, bob, user, program, timed, meet, end } = await connected(t)
+  const { localLog } = bob.s.replica
+  localLog.hold()
+  const first = program.writeFile(`${APP}/records/bob`, 'create', 'bob')
+  await timed(user.writeFile(`${APP}/records/ada`, 'create', 'ada', true))
+  localLog.resume()
+  await timed(first)
+  await timed(program.writeFile(`${APP}/index/bob`, 'create', 'bob', true))
+  await end()
+  await meet(ada, bob)
+  const files = (await timed(new Process(ada, 3).filesBelow(TOP))).filter((path) => /(ada|bob)$/.test(path))
+  const versions = Map.groupBy(files, (path) => path.split('/')[2]).values()
+  const parts = versions.map((paths) =>
+    paths
+      .map((path) => path.split('/').slice(3).join('/'))
+      .sort()
+      .join(),
+  )
+  t.alike([...parts].sort(), ['index/bob,records/bob', 'records/ada'])
+})
