@@ -11,13 +11,7 @@ import { SENT_ENTRIES, MAX_ENTRIES_BYTES, entryBytes, type Peer, type SignedEntr
 import type { LogName } from '../../log/log.js'
 
 /** A run of entries that one peer sent. */
-export interface Got {
-  from: number
-  to: number
-  peer: Peer
-  entries: SignedEntry[]
-  bytes: number
-}
+export interface Got { from: number; to: number; peer: Peer; entries: SignedEntry[]; bytes: number }
 
 /** What a peer says that it holds. */
 export interface Claim {
@@ -35,23 +29,11 @@ export interface Claim {
 }
 
 /** A peer says that it holds a log up to `seq`. */
-export function newClaim(
-  first: number,
-  { seq, hash }: { seq: number; hash: Buffer },
-  before: Claim | undefined,
-): Claim {
+export function newClaim(first: number, { seq, hash }: { seq: number; hash: Buffer }, before: Claim | undefined): Claim {
   const agreed = before?.agreed ?? new Agreement()
   agreed.say({ seq, hash })
   const isSame = before?.seq === seq && before.hash.equals(hash) && before.first === first
-  return {
-    first,
-    seq,
-    hash,
-    refusedUntilMs: 0,
-    large: undefined,
-    reportedFrom: isSame ? before.reportedFrom : undefined,
-    agreed,
-  }
+  return { first, seq, hash, refusedUntilMs: 0, large: undefined, reportedFrom: isSame ? before.reportedFrom : undefined, agreed }
 }
 
 /** Before any of a log has come; afterwards its own average counts. */
@@ -91,9 +73,7 @@ export class LogGaps {
   }
 
   /** Of what somebody holds, as far as it is taken. */
-  taken(claim: { seq: number }): number {
-    return Math.min(claim.seq, this.endSeq)
-  }
+  taken(claim: { seq: number }): number { return Math.min(claim.seq, this.endSeq) }
 
   /** Somebody holds more of it, which would be taken. */
   get isBehind(): boolean {
@@ -107,28 +87,15 @@ export class LogGaps {
     return this.asked.length > 0 || [...this.claims.values()].some((claim) => this.taken(claim) > last)
   }
 
-  get gotBytes(): number {
-    return this.got.reduce((n, run) => n + run.bytes, 0)
-  }
+  get gotBytes(): number { return this.got.reduce((n, run) => n + run.bytes, 0) }
 
   get isIdle(): boolean {
-    return (
-      this.durable === 0 &&
-      this.delivered === 0 &&
-      this.claims.size === 0 &&
-      this.asked.length === 0 &&
-      this.got.length === 0 &&
-      !this.checking &&
-      !this.isForked
-    )
+    return this.durable === 0 && this.delivered === 0 && this.claims.size === 0 && this.asked.length === 0 && this.got.length === 0 && !this.checking && !this.isForked
   }
 
   /** Entry `seq` came, or was asked for. */
   isUnderWay(seq: number): boolean {
-    return (
-      this.asked.some((run) => run.from <= seq && seq <= run.to) ||
-      this.got.some((run) => run.from <= seq && seq <= run.to)
-    )
+    return this.asked.some((run) => run.from <= seq && seq <= run.to) || this.got.some((run) => run.from <= seq && seq <= run.to)
   }
 
   /** The entries that the host is judging and those that follow here, up to `seq`. Undefined unless all of them have come. */
@@ -138,9 +105,7 @@ export class LogGaps {
       if (run.from > seq || (runs.length > 0 && run.from !== runs.at(-1)!.to + 1)) break
       runs.push(run)
     }
-    return runs.length > 0 && runs.at(-1)!.to >= seq
-      ? runs.flatMap((run) => run.entries.slice(0, seq - run.from + 1))
-      : undefined
+    return runs.length > 0 && runs.at(-1)!.to >= seq ? runs.flatMap((run) => run.entries.slice(0, seq - run.from + 1)) : undefined
   }
 
   /** Entries that fit a request of so many bytes, as far as one can tell. */
@@ -164,7 +129,7 @@ export class LogGaps {
   insert(peer: Peer, from: number, entries: SignedEntry[]): number {
     const to = from + entries.length - 1
     const bytes = entries.reduce((n, e) => n + entryBytes(e), 0)
-    this.averageBytes = Math.ceil(this.averageBytes * 0.75 + (bytes / entries.length) * 0.25)
+    this.averageBytes = Math.ceil(this.averageBytes * 0.75 + bytes / entries.length * 0.25)
     let kept = 0
     const fresh: Got[] = []
     let at = Math.max(from, this.delivered + 1)
