@@ -26,7 +26,7 @@ const STORED = 'shown_folders'
 
 export interface FolderViewsHost {
   readonly tree: Tree
-  readonly replica: Pick<Replica, 'db' | 'journal' | 'members'>
+  readonly replica: Pick<Replica, 'db' | 'journal' | 'members' | 'engine'>
   readonly order: Pick<OrderServices, 'interim' | 'deviceLocks'>
   readonly timers: Timers
   readonly files: Pick<Files, 'opened'>
@@ -132,7 +132,8 @@ export class FolderViews implements ShownFolders, MergeFollower {
       for (const [key, former] of dentries.get(version.parent) ?? [])
         if (former?.ino === version.ino) this.#show(version, tree.openName(Buffer.from(key, 'latin1'), former.name))
     }
-    this.#left.received(changes, (folder) => this.#views.has(folder))
+    // A drive with strong order has no versions, and a second ESTALE in one call would reach the program.
+    if (this.#host.replica.engine.ownLog) this.#left.received(changes, (folder) => this.#views.has(folder))
   }
 
   /** Programs have gone on from one version to its copy. */
