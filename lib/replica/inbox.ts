@@ -385,7 +385,10 @@ export class Inbox {
     return !by || context.every(([i, s]) => by.agrees({ incarnation: log.incarnationId(i), device: log.deviceOf(i) }, s))
   }
 
-  /** What was written here to the files that these ops concern becomes ops first. If nothing was, all is done before anything else happens. Returns false if `mayApply` has refused. */
+  /**
+   * Flushes local writes to the files that the slice changes, and applies it. With nothing to wait for, this is synchronous.
+   * Returns false if `mayApply` refuses the slice.
+   */
   async #take(slice: Waiting[], mayApply: () => boolean): Promise<boolean> {
     const { journal, engine, localLog } = this.#p.replica
     // The turn lets the calls that waited finish: one that has created a file has yet to open it.
