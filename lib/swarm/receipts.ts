@@ -64,6 +64,7 @@ export class Receipts implements AckSource {
   readonly #polls = new Set<Poll>()
   /** Connected, and has said what it keeps. */
   readonly #said = new Set<Peer>()
+  readonly #keepingNothing = new Set<Peer>()
   #next = 1
   readonly #ticker: Alarm
   #noticeAtMs = 0
@@ -155,8 +156,10 @@ export class Receipts implements AckSource {
   /** The last entry of our own log that one of the devices has. */
   get head(): number { return this.#acks.head }
 
-  /** Whether a device that is connected has said what it keeps. */
-  hasSaid(peer: Peer): boolean { return this.#said.has(peer) }
+  /** Whether a device that is connected has said what it keeps. A storage device does not know until it has a snapshot. */
+  hasSaid(peer: Peer): boolean {
+    return this.#said.has(peer) && !(this.#keepingNothing.has(peer) && this.#host.members.get(Buffer.from(peer, 'hex'))?.role === 'storage')
+  }
 
   /** `heard` is told of chunks that a device holds for good, or says that it does not hold; of none: it has got entries. Gives what ends it. */
   watch(heard: (ids: readonly Buffer[], isHeld: boolean) => void): () => void {
@@ -223,10 +226,12 @@ export class Receipts implements AckSource {
   up(peer: Peer): void { this.#acks.peerUp(peer) }
   down(peer: Peer): void {
     this.#said.delete(peer)
+    this.#keepingNothing.delete(peer)
     this.#acks.peerDown(peer)
   }
-  changed(peer: Peer): void {
+  changed(peer: Peer, keepsNothing: boolean): void {
     this.#said.add(peer)
+    this.#keepingNothing[keepsNothing ? 'add' : 'delete'](peer)
     this.#do(this.#acks.changed(this.#now(), peer))
   }
   entry(peer: Peer, seq: number): void {

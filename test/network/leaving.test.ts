@@ -149,3 +149,17 @@ test('what a device has only stated about itself is not reported as a change', a
   await b.drive.mkdir('/new')
   t.is((await b.drive.handOver(PATIENT)).changes, 1)
 })
+
+test('a storage device that is still receiving the snapshot is waited for', async (t) => {
+  const a = await first(t)
+  await write(a.drive, '/film', randomBytes(300_000))
+  const store = await storing(t, await a.drive.key('storage'), [a.address])
+  let hasSnapshot = false
+  for (const host of [store.drive.swarmHost, store.drive.swarmHost.cache!])
+    Object.defineProperty(host, 'keepsEverything', { get: () => hasSnapshot })
+  await until('the guest has spoken', () => a.drive.receipts.peers.length === 1)
+  await a.drive.addDevice(a.swarm.peers()[0].device, 'storage', 'store')
+  await until('it has all entries', () => a.drive.soles.changes() === 0)
+  const left = await a.drive.handOver(PATIENT, () => void (hasSnapshot = true))
+  t.alike(left, { ...NOTHING, connected: 1 })
+})

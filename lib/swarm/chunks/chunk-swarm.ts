@@ -421,7 +421,7 @@ export class ChunkSwarm implements ChunkSource, Holders, ChunkFetcher {
         return
       case 'status':
         this.#confirmer.status(peer, m.keepsEverything, m.plan)
-        this.#drive.receipts?.changed(peer)
+        this.#drive.receipts?.changed(peer, !m.keepsEverything && m.plan.equals(NO_PLAN))
         this.#do(this.#exchange.peerStatus(this.#now(), peer, m.keepsEverything))
         if (this.#traffic.told(peer, m.traffic)) this.#pauseChanged()
         return
