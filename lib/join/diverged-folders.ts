@@ -17,9 +17,25 @@ export interface DivergedFoldersHost {
   isCopied(was: Inode): boolean
 }
 
-/** Returns the former whole folders that both sides have changed, and takes their files out of `changes`. */
-export function takeDivergedFolders(host: DivergedFoldersHost): Inode[] {
+/** A whole folder that has been copied together with the rejected changes in it (late-folders.ts). */
+export interface LateFolder {
+  top: Inode
+  /** The inodes in the folder before anything is undone. */
+  contents: number[]
+  /** A rejected op may have destroyed earlier work that only this device had, which the copy then lacks. */
+  hasEarlierWork: boolean
+}
+
+/**
+ * Returns the former whole folders that both sides have changed, and takes their files out of `changes`. The `late` ones
+ * count as changed by the others.
+ */
+export function takeDivergedFolders(host: DivergedFoldersHost, late: ReadonlyMap<number, LateFolder>): Inode[] {
   const { old, changes } = host
+  // A folder that the removed device has made is no longer recognizable as a whole one.
+  for (const { top, contents, hasEarlierWork } of late.values())
+    if (!hasEarlierWork && !old.now(top.ino))
+      for (const ino of [top.ino, ...contents]) if (!old.now(ino)) changes.touched.delete(ino)
   const [before, after] = [new WholeFolders(old.tree), new WholeFolders(host.now)]
   keepChangedFolders(host, after)
   const changed = new Set<number>()
@@ -35,7 +51,7 @@ export function takeDivergedFolders(host: DivergedFoldersHost): Inode[] {
   }
   const diverged = [...changed]
     .map((ino) => old.tree.get(ino)!)
-    .filter((was) => host.isCopied(was) || isChangedThere(host, was))
+    .filter((was) => late.has(was.ino) || host.isCopied(was) || isChangedThere(host, was))
   const ours = new Set(diverged.map(({ ino }) => ino))
   const theirs = new Set<number>()
   for (const folder of diverged.flatMap(({ ino }) => host.directoryNow(ino) ?? []))

@@ -28,6 +28,7 @@ export interface DoubtfulFilesHost {
 type Row = [parent: number, key: Buffer, name: Buffer, ino: number, op: number]
 const NAMES = 'SELECT dentry.parent, key, name, ino, iif(version, version, abs(op)) FROM dentry JOIN inode USING (ino)'
 
+type FolderMaker = Pick<DoubtfulFilesHost, 'old' | 'replica' | 'areRejected' | 'writer'>
 type Searcher = Pick<DoubtfulFilesHost, 'old' | 'replica' | 'areRejected' | 'isCopied'>
 
 export function keepDoubtfulFiles(host: DoubtfulFilesHost, isDoubtful: (op: number) => boolean): void {
@@ -78,7 +79,7 @@ function isOnlyHere(host: Searcher, was: Inode): boolean {
 }
 
 /** Finds or creates the counterpart of a former folder. It has the same permissions, which protect the files in it. */
-export function folderFor(host: DoubtfulFilesHost, ino: number, dirs: Map<number, number>): number {
+export function folderFor(host: FolderMaker, ino: number, dirs: Map<number, number>): number {
   const { tree } = host.old
   const missing = new Map<number, Buffer>()
   let above = ino
@@ -95,7 +96,7 @@ export function folderFor(host: DoubtfulFilesHost, ino: number, dirs: Map<number
 }
 
 /** Without `given`, it makes the top folder. */
-function makeFolder(host: DoubtfulFilesHost, ino: number, parent: number, given: Buffer | undefined): number {
+function makeFolder(host: FolderMaker, ino: number, parent: number, given: Buffer | undefined): number {
   const { old, replica } = host
   const { tree, clock, deviceName } = replica
   const was = old.tree.get(ino)!

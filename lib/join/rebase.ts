@@ -36,7 +36,8 @@ import type { Exceptions } from '../tree/writer/attributes.js'
 import { originalOf, type Original } from '../tree/writer/original.js'
 import { TreeWriter } from '../tree/writer/tree-writer.js'
 import { differingNames, keepDifferingFiles } from './differing-files.js'
-import { keepDoubtfulFiles } from './doubtful-files.js'
+import { folderFor, keepDoubtfulFiles } from './doubtful-files.js'
+import { lateFolders } from './late-folders.js'
 import { earliestOffset, keepDoubtfulLines } from './doubtful-lines.js'
 import { FormerIndex } from './former-index.js'
 import { keepGitObjects } from './git-objects.js'
@@ -66,6 +67,8 @@ import { placeForCopies } from '../whole-folders/version-edits.js'
 const REPAIR_COPY = 2 ** 52
 /** The same for the copy of a whole folder. */
 const FOLDER_COPY = 2 ** 51
+/** The same for the copy of a whole folder with its rejected changes. */
+const LATE_COPY = REPAIR_COPY + FOLDER_COPY
 
 /**
  * `old`: the index of before. `metadata`: started, of the new one. Commits; durable when the journal is.
@@ -131,9 +134,11 @@ class Rebase {
     if (lost && (isComplete || !mayCompare(lost))) return this.#keepUnsharedFiles()
     const differing = this.#old.db.getMeta('repair_from') ? differingNames({ old: this.#old, replica: this.#m }, this.#keys) : []
     const keepsAll = this.#m.settings.get('late-files') === 'keep'
+    const late = lateFolders(this.#old)
+    for (const { top } of late.values()) this.#copyLateFolder(top)
     if (keepsAll ? this.#old.hasRemovedLogs : this.#old.hasOverlookedLogs) keepDoubtfulFiles({
       old: this.#old, replica: this.#m, writer: this.#writer,
-      areRejected: true, isCopied: () => false, copy: (was, parent, name, op) => this.#makeRejected(was, parent, name, op),
+      areRejected: true, isCopied: (was) => this.#made.has(was.ino + LATE_COPY), copy: (was, parent, name, op) => this.#makeRejected(was, parent, name, op),
     }, keepsAll ? this.#old.isRejected : this.#old.isOverlooked)
     undoRejected(this.#old)
     this.#changes.gather()
@@ -146,7 +151,7 @@ class Rebase {
     this.#places.notePending()
     const contests = this.#contests
     contests.findFolders()
-    const folders = takeDivergedFolders(sides)
+    const folders = takeDivergedFolders(sides, late)
     const checkouts = this.#m.settings.knowsGit ? takeDivergedCheckouts(sides) : []
     if (this.#m.settings.knowsGit) keepWorkTrees(sides)
     if (this.#m.settings.knowsGit) keepGitObjects(sides, folders)
@@ -196,7 +201,7 @@ class Rebase {
     for (const ino of missing) if (!contests.ours.has(ino)) this.#bringBack(ino)
     for (const ino of missing) if (!contests.ours.has(ino)) this.#changeByPath(ino)
     for (const copy of contests.copies) this.#copy(copy)
-    for (const folder of folders) this.#copyFolder(folder)
+    for (const folder of folders) if (late.get(folder.ino)?.hasEarlierWork !== false) this.#copyFolder(folder)
     for (const checkout of checkouts) this.#copyCheckout(checkout)
     for (const { file, parent, name } of this.#m.settings.knowsGit ? replacedVersions(this.#old.db, this.#old.tree) : []) {
       const dir = this.#dir(parent)
@@ -389,6 +394,13 @@ class Rebase {
     this.#submit(versionNoteOp(top, clock))
   }
 
+  #copyLateFolder(was: Inode): void {
+    const exceptions = { dropsPrivileges: true }
+    const parent = folderFor({ old: this.#old, replica: this.#m, writer: this.#writer, areRejected: true }, was.parent, new Map())
+    const top = this.#make(was, parent, folderName(this.#old.tree, was), was.ino + LATE_COPY, exceptions)
+    if (top !== undefined) this.#fill(top, namesBelow(this.#old.tree, was), LATE_COPY, exceptions)
+  }
+
   #copyCheckout({ ours, theirs }: DivergedCheckout): void {
     const { tree, clock } = this.#m
     const { parent, name } = placeForCopies(tree, theirs.top)
@@ -401,11 +413,11 @@ class Rebase {
   }
 
   /** Makes the former entries below the folder `top`. Each is noted under its number plus `offset`. */
-  #fill(top: number, entries: Iterable<{ parent: number; name: Buffer; inode: Inode }>, offset: number): void {
+  #fill(top: number, entries: Iterable<{ parent: number; name: Buffer; inode: Inode }>, offset: number, exceptions?: Exceptions): void {
     const copies = new Map<number, number>()
     for (const { parent: from, name, inode } of entries) {
       const parent = copies.get(from) ?? top
-      const ino = this.#make(inode, parent, name, inode.ino + offset)
+      const ino = this.#make(inode, parent, name, inode.ino + offset, exceptions)
       if (ino !== undefined && inode.isDir) copies.set(inode.ino, ino)
       else if (ino !== undefined && !this.#places.lookup(parent, name)) this.#writer.link(ino, { parent, name }, [])
     }

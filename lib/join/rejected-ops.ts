@@ -6,34 +6,41 @@
  * An op is undone unless a later op that stays has changed the same rows. A mere change of attributes does not count, or it
  * would keep the late writes to a database but not those to its journal. Final ops have no undo records, and stay too.
  */
-import { INO_HIGH, type SetAttrOp } from '../log/ops.js'
+import { INO_HIGH, type Op, type SetAttrOp } from '../log/ops.js'
 import type { Inode } from '../tree/inode.js'
 import type { Tree } from '../tree/tree.js'
 import { decodeUndo, type Image, type UndoRecord } from '../tree/undo-record.js'
 import { undo } from '../tree/undo.js'
 import type { FormerIndex } from './former-index.js'
 
-/** Leaves a transaction open, which closing the index rolls back. The file stays as it was for another attempt. */
-export function undoRejected(old: FormerIndex): void {
-  const [{ sql }, { tree, isRejected, hasRemovedLogs }] = [old.db, old]
-  if (!hasRemovedLogs) return
+/** The ops that are not final, with the last one first. Yields nothing unless the index has the log of a removed device. */
+export function* undoableOps(old: FormerIndex): Generator<{ id: number; op: Op | undefined; record: UndoRecord }> {
+  if (!old.hasRemovedLogs) return
+  const { sql } = old.db
   const entries = sql.prepare('SELECT key, id, inc, seq, first FROM placed ORDER BY key DESC, id DESC').raw(true).all()
   const undoOf = sql.prepare('SELECT undo FROM placed WHERE key = ? AND id = ?').pluck()
-  const changed = new Set<string>()
-  const attributes = new Map<number, Partial<Inode>>()
-  sql.exec('BEGIN')
   for (const [key, id, inc, seq, first] of entries as [number, Buffer, number, number, number][]) {
     const records = decodeUndo(undoOf.get(key, id) as Buffer)
     const ops = old.readableOps(inc, seq)
-    for (let i = records.length - 1; i >= 0; i--) {
-      const [op, record] = [ops.at(i), records[i]]
-      // A member's repack of a rejected write is no reason to keep that write.
-      const isUnwanted = isRejected(inc * INO_HIGH + first + i) || op?.type === 'repack'
-      if (isUnwanted && !isBuiltOn(record, changed)) undo(tree.rows, record)
-      else if (!isUnwanted && op?.type === 'setattr' && record.every((image) => image.t === 'inode'))
-        for (const { ino } of record) attributes.set(ino, { ...setBy(op, tree.get(ino)), ...attributes.get(ino) })
-      else for (const image of record) changed[isFreeAgain(tree, image) ? 'delete' : 'add'](rowOf(image))
-    }
+    for (let i = records.length - 1; i >= 0; i--)
+      yield { id: inc * INO_HIGH + first + i, op: ops.at(i), record: records[i] }
+  }
+}
+
+/** Leaves a transaction open, which closing the index rolls back. The file stays as it was for another attempt. */
+export function undoRejected(old: FormerIndex): void {
+  const { tree, isRejected, hasRemovedLogs } = old
+  if (!hasRemovedLogs) return
+  const changed = new Set<string>()
+  const attributes = new Map<number, Partial<Inode>>()
+  old.db.sql.exec('BEGIN')
+  for (const { id, op, record } of undoableOps(old)) {
+    // A member's repack of a rejected write is no reason to keep that write.
+    const isUnwanted = isRejected(id) || op?.type === 'repack'
+    if (isUnwanted && !isBuiltOn(record, changed)) undo(tree.rows, record)
+    else if (!isUnwanted && op?.type === 'setattr' && record.every((image) => image.t === 'inode'))
+      for (const { ino } of record) attributes.set(ino, { ...setBy(op, tree.get(ino)), ...attributes.get(ino) })
+    else for (const image of record) changed[isFreeAgain(tree, image) ? 'delete' : 'add'](rowOf(image))
   }
   for (const [ino, values] of attributes) {
     const inode = tree.get(ino)

@@ -172,6 +172,48 @@ test('work in a copy that the thief has made does not stay under its temporary n
   t.absent(ada.lookup(ROOT_INO, '.dfs-copy-1'))
 })
 
+for (const start of ['shared', 'made by the thief', 'with work that the thief deletes']) {
+  test(`a whole folder stays whole with work on top of late changes: ${start}`, async (t) => {
+    const { devices, meet, wait } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+    const [ada, bob, cyd] = devices
+    const timed = (call: Promise<unknown>) => Promise.all([call, wait(2000)])
+    const write = (d: SimDevice, name: string) => timed(new Process(d, 1).writeFile(`w/${name}`, 'create', name, true))
+    const make = async (d: SimDevice) => {
+      for (const path of ['w', 'w/app']) await timed(new Process(d, 1).mkdir(path))
+      for (const name of ['app/.dfs-whole', 'app/base']) await write(d, name)
+    }
+    if (start !== 'made by the thief') await make(ada)
+    await meet()
+    remove(ada, bob)
+    if (start === 'made by the thief') await make(bob)
+    if (start.startsWith('with work')) {
+      await write(cyd, 'app/earlier')
+      await meet(bob, cyd)
+      await timed(new Process(bob, 1).unlink('w/app/earlier'))
+    }
+    await write(bob, 'app/late')
+    const late = ['w', 'app', 'late'].reduce((dir, name) => bob.lookup(dir, name), ROOT_INO)
+    bob.submit({ type: 'setattr', ino: late, mode: 0o4755, ctime: bob.clock.now() })
+    await meet(bob, cyd)
+    await write(cyd, 'app/work')
+    ada.world.removed(bob)
+    await meet(ada, cyd)
+    await wait(FINAL_MS)
+
+    const top = 'recovered (conflict, cyd, 2024-01-01)'
+    const process = new Process(ada, 1)
+    const namesIn = async (folder: string) => (await process.filesBelow(folder)).map((f) => f.split('/').at(-1)).sort()
+    t.alike(await namesIn(top), ['.dfs-whole', 'base', 'late', 'work'])
+    const copy = [top, 'w', 'app', 'late'].reduce((dir, name) => ada.lookup(dir, name), ROOT_INO)
+    t.is(ada.s.replica.tree.get(copy)!.mode & 0o7777, 0o755)
+    if (start === 'made by the thief') return void t.absent(await process.exists('w/app/work'))
+    t.alike(await namesIn('w/app'), ['.dfs-whole', 'base'], 'the work is not put into a folder without its basis')
+    const others = (await process.filesBelow('w')).filter((path) => !path.startsWith('w/app/'))
+    if (start === 'shared') t.alike(others, [])
+    else t.ok(others.some((path) => path.endsWith('/earlier')))
+  })
+}
+
 test('a change of attributes does not pair a late checkpoint with the earlier log', async (t) => {
   const { devices, meet, wait, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
   const [ada, bob, cyd] = devices

@@ -25,7 +25,7 @@ const CHORES: Record<string, Chore> = {
     if ((await drive.createSnapshot('one', { path })).missingFiles) device.world.warned(device)
   },
   resolve: async (drive, { world }) => {
-    const conflicts = listConflicts(drive).filter(({ aside }) => !aside.path.toString().startsWith(`/${UNITS}/`))
+    const conflicts = listConflicts(drive).filter(({ aside }) => !aside.path.toString().includes(`/${UNITS}/`))
     if (conflicts.length === 0) return
     await resolveConflict(drive, drive, world.pick(conflicts).aside.path, world.pick(['mine', 'theirs', 'both']))
   },

@@ -5,6 +5,7 @@
  * order, so the work must have survived if the receipt has, even if the device's disk was destroyed.
  */
 import { ROOT_INO, S_IFDIR, type Inode } from '../../../../lib/tree/inode.js'
+import { entriesOf } from '../../../../lib/tree/walk.js'
 import { seeded } from '../../network.js'
 import type { SimDevice } from '../device.js'
 import type { World } from '../world.js'
@@ -85,11 +86,12 @@ export class Units {
     }
   }
 
-  /** The inodes of the folder `UNITS` and of everything in it. */
+  /** The inodes of the folder `UNITS` and of everything in it, also where a resync has copied it. */
   inodesOn(device: SimDevice): Set<number> {
     const query = `WITH RECURSIVE below(ino) AS (SELECT ? UNION SELECT d.ino FROM dentry d JOIN below ON d.parent = below.ino)
       SELECT ino FROM below`
-    return new Set(device.s.db.sql.prepare(query).pluck().all(device.lookup(ROOT_INO, UNITS)) as number[])
+    const below = (dir: number) => device.s.db.sql.prepare(query).pluck().all(device.lookup(dir, UNITS)) as number[]
+    return new Set([...below(ROOT_INO), ...recoveredOn(device).flatMap(({ ino }) => [ino, ...below(ino)])])
   }
 
   /** Returns false if the step is left to the other programs. */
@@ -184,6 +186,10 @@ export class Units {
     const faults: string[] = []
     for (const [kind, unit] of this.#units) {
       const all = await process.filesBelow(unit.folder)
+      // Work on top of a removed device's late changes is saved there. The files of the other kinds are incomplete.
+      for (const { name } of kind === 'whole' ? recoveredOn(device) : [])
+        if (await process.exists(`${name}/${unit.folder}`))
+          all.push(...(await process.filesBelow(`${name}/${unit.folder}`)))
       const damaged = all.filter((path) => isDamaged(device, path))
       const files = all.filter((path) => !damaged.includes(path))
       const owed = this.#synced.filter((work) => work.kind === kind && isOwed(work)).map(({ tag }) => tag)
@@ -217,4 +223,12 @@ function isDamaged(device: SimDevice, path: string): boolean {
     .some(
       ({ chunk }) => chunks.get(chunk)!.seg < 0 && device.world.isExcused(chunks.identity(chunk)!.h.toString('hex')),
     )
+}
+
+/** The folders into which a resync has copied a part of `UNITS`. */
+function recoveredOn(device: SimDevice): { name: string; ino: number }[] {
+  const { tree } = device.s.replica
+  return Array.from(entriesOf(tree, ROOT_INO), ({ name, ino }) => ({ name: name.toString(), ino })).filter(
+    ({ name, ino }) => name.startsWith('recovered (') && tree.get(ino)?.isDir && device.lookup(ino, UNITS) !== 0,
+  )
 }
