@@ -2,7 +2,7 @@
 import { isConflictName, plainName } from './conflict-name.js'
 import { ROOT_INO, type Inode } from './inode.js'
 import type { Tree } from './tree.js'
-import type { MinorFile, MinorRole } from './whole-folder-kinds.js'
+import { isLockFileName, type MinorFile, type MinorRole } from './whole-folder-kinds.js'
 import { folderName } from './tree-units.js'
 import { kindOf } from './whole-folders.js'
 import { FOLDER_VIEWS, isRegenerated, PYTHON_CACHE } from './regenerated-files.js'
@@ -32,6 +32,12 @@ export class MinorFiles {
     if (!file || !this.mayBeIn(file.parent)) return undefined
     const place = file.nlink > 0 ? tree.rows.findName(file.parent, file.ino) : tree.rows.orphan(file.ino)
     return place && this.roleAt(place.parent, tree.openName(place.key, place.name))
+  }
+
+  /** Whether a file is named like one that exists to be locked. It may also hold data, as `Cargo.lock` does. */
+  isLockFile(file: Inode | undefined): boolean {
+    const place = file?.isFile ? this.tree.rows.findName(file.parent, file.ino) : undefined
+    return place !== undefined && isLockFileName(this.tree.openName(place.key, place.name))
   }
 
   /** The role of a conflict copy that is not a folder, and its name. */

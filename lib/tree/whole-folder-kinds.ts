@@ -93,6 +93,13 @@ export function isMarker(name: string): boolean {
   return MARKERS.has(name)
 }
 
+const LOCK_FILE = /(^|[._-]|parent)lock(file)?$|\.lck$|^\.dfs-whole$/i
+
+/** Whether programs usually create or empty a file of this name before they ask for its lock, as `9>lock` does in a shell. */
+export function isLockFileName(name: Buffer): boolean {
+  return LOCK_FILE.test(name.toString('latin1'))
+}
+
 /** `has` tells whether the folder has an entry. `name` is asked for only if it matters. */
 export function wholeFolderKind(name: () => string, has: (entry: string) => boolean): WholeFolderKind | undefined {
   return KINDS.find((kind) => kind.entries.every(has) && (kind.name === undefined || kind.name === name()))

@@ -1,6 +1,6 @@
 /** Tells which whole folders a log has changed, and which ones an arriving op would change. */
 import { isTidying } from '../log/facts.js'
-import { S_IFDIR, S_IFMT } from '../log/fields.js'
+import { S_IFDIR, S_IFMT, S_IFREG } from '../log/fields.js'
 import { INO_HIGH, isFactual, type Op, type RenameOp, type UnlinkOp, type XattrOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { splitSuffix } from '../tree/companions.js'
@@ -17,7 +17,7 @@ import {
   versionNoteOf,
   type WholeFolders,
 } from '../tree/whole-folders.js'
-import { isMarker, REFTABLES, wholeFolderKind } from '../tree/whole-folder-kinds.js'
+import { isLockFileName, isMarker, REFTABLES, wholeFolderKind } from '../tree/whole-folder-kinds.js'
 import { MinorFiles } from '../tree/minor-files.js'
 import { recentOp } from './version-edits.js'
 
@@ -36,9 +36,16 @@ function placesOf(tree: Tree, op: Op): number[] {
 /** Whether an op only tidies up, or concerns only minor files. `here` gives the folder of this tree that a parent stands for. */
 function isMinor(tree: Tree, minor: MinorFiles, op: Op, here = (ino: number): number => ino): boolean {
   if (isFactual(op) && isTidying(op)) return true
+  if (preparesLock(minor, tree, op)) return true
   if (op.type === 'content') return minor.roleOf(tree.get(op.ino)) !== undefined
   if (op.type === 'rename' && !minor.roleAt(here(op.newParent), op.newName)) return false
   return 'parent' in op && minor.roleAt(here(op.parent), op.name) !== undefined
+}
+
+/** Programs create or empty a lock file before it is their turn. */
+function preparesLock(minor: MinorFiles, tree: Tree, op: Op): boolean {
+  if (op.type === 'create') return (op.mode & S_IFMT) === S_IFREG && isLockFileName(op.name)
+  return op.type === 'content' && op.size === 0 && minor.isLockFile(tree.get(op.ino))
 }
 
 function isForVersion(op: RenameOp): boolean {

@@ -279,15 +279,20 @@ export class VersionSaver implements MergeGate, MergeFollower {
    */
   #isInUse(folder: Inode, folders: WholeFolders, counted: 'locked' | 'writable' | 'open'): boolean {
     const { files, tree, posix, closedMixtures, order } = this.#host
-    const level = closedMixtures.has(folder) ? 'locked' : counted
+    const isInside = (ino: number): boolean => folders.allAround(ino).some((one) => one.ino === folder.ino)
+    // A program that waits for its turn wants to see what the holder of the lock deletes.
+    const isWaiting = counted === 'writable' && order.deviceLocks!.awaited.some(isInside)
+    const level = closedMixtures.has(folder) || isWaiting ? 'locked' : counted
     const isLocked = (ino: number): boolean => posix.views.to.isLocked(ino) || order.deviceLocks!.reserved.includes(ino)
-    const counts = ({ ino }: Inode): boolean =>
-      level === 'open' || isLocked(ino) || (level === 'writable' && files.find(ino)!.writers > 0)
     const minor = new MinorFiles(tree)
-    const isWork = (file: Inode): boolean =>
-      file.nlink > 0 && folders.allAround(file.ino).some(({ ino }) => ino === folder.ino) && !minor.roleOf(file)
+    const holdsData = (file: Inode): boolean => file.size > 0 || !minor.isLockFile(file)
+    const counts = (file: Inode): boolean =>
+      level === 'open' ||
+      isLocked(file.ino) ||
+      (level === 'writable' && files.find(file.ino)!.writers > 0 && holdsData(file))
+    const isWork = (file: Inode): boolean => file.nlink > 0 && isInside(file.ino) && !minor.roleOf(file)
     return (
-      [...files.dirtyFiles()].some(({ inode }) => isWork(inode)) ||
+      [...files.dirtyFiles()].some(({ inode }) => isWork(inode) && holdsData(inode)) ||
       openFilesIn(this.#host, folder).some((file) => counts(file) && isWork(file))
     )
   }

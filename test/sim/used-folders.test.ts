@@ -139,6 +139,42 @@ test('connected devices take turns in a whole folder, whichever of its files the
   t.alike(await states(ada), ['app: later'])
 })
 
+test('opening a lock file before its turn does not keep a program from the work of the holder', async (t) => {
+  for (const how of ['create', 'replace', 'missing'] as const) {
+    const { ada, bob, user, program, state, timed, text, states, end } = await connected(t)
+    await timed(program.close(state))
+    if (how !== 'missing') await timed(user.writeFile(`${APP}/lock`, 'create', how === 'replace' ? '123' : ''))
+    await timed(user.lock(await timed(user.open(`${APP}/.dfs-whole`, 'read')), [0, 1], 'read'))
+    const lock = await timed(program.open(`${APP}/lock`, how === 'missing' ? 'create' : how))
+    await timed(t.exception(program.lock(lock, [0, 1], 'write'), /EAGAIN/))
+    await timed(user.unlink(`${APP}/records/old`))
+    await timed(user.writeFile(`${APP}/state`, 'replace', 'second'))
+    await timed(user.exit())
+    await timed(program.lock(lock, [0, 1], 'write'))
+    t.is(await text(program, `${APP}/state`), 'second', how)
+    await timed(program.writeFile(`${APP}/state`, 'replace', 'third'))
+    await end()
+    for (const device of [ada, bob]) t.alike(await states(device), ['app: third'])
+  }
+})
+
+test('a program that waits for a lock sees what the last holder has deleted', async (t) => {
+  const { ada, user, program, state, timed, text, states, end } = await connected(t)
+  await timed(user.lock(await timed(user.open(`${APP}/state`, 'update')), [0, 1], 'write'))
+  await timed(user.writeFile(`${APP}/new`, 'create', 'second'))
+  await timed(
+    user
+      .unlink(`${APP}/records/old`)
+      .then(() => user.exit())
+      .then(() => program.lock(state, [0, 1], 'write')),
+  )
+  t.is(await text(program, `${APP}/new`), 'second')
+  t.absent(await program.exists(`${APP}/records/old`))
+  await timed(program.write(state, 0, 'later'))
+  await end()
+  t.alike(await states(ada), ['app: later'])
+})
+
 test('the mounts are told of the attributes of a file that has passed to a version', async (t) => {
   const { bob, user, timed } = await connected(t)
   const { posix, paths } = bob.s.drive!

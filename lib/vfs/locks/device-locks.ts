@@ -76,6 +76,8 @@ export class DeviceLocks {
   readonly #displaced = new Set<FileView>()
   /** The files whose locks programs got from an earlier daemon, and still rely on. */
   readonly #reserved = new Set<{ nodes: readonly number[]; keys: FileKey[]; shared: FileKey[] }>()
+  /** The calls that wait for a turn or a delegation. */
+  readonly #waiting = new Set<Call>()
   /** Programs that wait in the table. */
   readonly #asks = new Map<number, (result: LockResult) => void>()
   /** The journal mode of SQLite databases, at the version at which it was read. */
@@ -145,6 +147,11 @@ export class DeviceLocks {
   /** The inodes whose locks programs got from an earlier daemon. Their handles fail, but the programs may go on by path. */
   get reserved(): number[] {
     return [...this.#reserved].flatMap(({ nodes }) => nodes.map((node) => this.#views.nodes.inodeOf(node)))
+  }
+
+  /** The inodes for which a program has asked for a lock that another device may have. */
+  get awaited(): number[] {
+    return Array.from(this.#waiting, ({ request }) => this.#views.nodes.inodeOf(request.ino))
   }
 
   /**
@@ -234,13 +241,15 @@ export class DeviceLocks {
     if (!turn && !this.#lockOutsideTable(call) && this.#mayLock(call)) return this.#take(call, onInterrupt)
     // As in flock(2), a conversion first releases the existing lock.
     if (request.isFlock) this.#unlock(session, request)
-    return new Promise((resolve, reject) => {
+    this.#waiting.add(call)
+    return new Promise<LockResult>((resolve, reject) => {
       let stop = () => {
         call.isOver = true
         resolve('EINTR')
       }
       onInterrupt(() => stop())
       const take = () => {
+        this.#waiting.delete(call)
         stop = () => {}
         return this.#take(call, (next) => {
           stop = next
@@ -249,7 +258,7 @@ export class DeviceLocks {
       Promise.resolve(turn)
         .then(() => this.#acquire(call, take))
         .then(resolve, reject)
-    })
+    }).finally(() => this.#waiting.delete(call))
   }
 
   /** Gets the delegation that a call needs, and runs `take` in the same step. */
