@@ -10,35 +10,26 @@
  */
 import { isDfsError, type DfsError } from '../errors.js'
 import type { Tasks } from '../faults/tasks.js'
-import { foldersUpFrom } from '../git/directories.js'
-import { INO_HIGH, type FactualOp, type Op } from '../log/ops.js'
+import { INO_HIGH, type Op } from '../log/ops.js'
 import type { Vector } from '../log/version-vector.js'
-import type { CausalEngine } from '../order/causal/engine.js'
 import type { Arrived } from '../order/engine.js'
 import { tidyingOf, type MergeFollower } from '../replica/after-merge.js'
 import type { MergeGate } from '../replica/merge-gate.js'
 import type { ChangeSet } from '../tree/changes.js'
-import { closeVersion } from '../tree/close-version.js'
 import type { Inode } from '../tree/inode.js'
-import { MinorFiles } from '../tree/minor-files.js'
-import { TEMPORARY } from '../tree/system-folder.js'
-import type { Outcome } from '../tree/tree.js'
-import { folderName } from '../tree/tree-units.js'
-import { folderWithId, isPutAside, versionNoteOf, WholeFolders, type VersionNote } from '../tree/whole-folders.js'
-import { TreeWriter } from '../tree/writer/tree-writer.js'
+import { WholeFolders } from '../tree/whole-folders.js'
 import { Alarm } from '../util/alarm.js'
 import { Backoff } from '../util/backoff.js'
 import { RecentMap } from '../util/recent-map.js'
 import type { Warnings } from '../util/warnings.js'
-import type { FolderList } from '../vfs/folder-list.js'
-import { CheckoutSaver, type CheckoutSaverHost, type Switch } from './checkout-saver.js'
-import type { ClosedMixtures } from './closed-mixtures.js'
-import { ArrivingChanges, discards, LogChanges, putsAside, versionMovedBy } from './folder-changes.js'
-import { asideMixtureOf } from './folder-conflicts.js'
-import { filesInUse, openFilesIn, type FolderViewsHost } from './folder-views.js'
-import { followMove, saveVersion, type Rival } from './save-version.js'
+import { CheckoutSaver, type Switch } from './checkout-saver.js'
+import { ArrivingChanges, discards, putsAside, versionMovedBy } from './folder-changes.js'
+import { isInUse, isOutOfUse, type FolderUseHost } from './folder-use.js'
+import { filesInUse } from './folder-views.js'
+import { followOriginals } from './follow-originals.js'
+import { saveVersion, type Rival } from './save-version.js'
 import type { Transactions } from './transactions.js'
-import { nextOpOf } from './version-edits.js'
+import { UnseenChanges } from './unseen-changes.js'
 
 const TASK = 'whole-folders'
 /** Without the examination, a merge would mix folders. So that is part of receiving, and only the saving can be suspended. */
@@ -51,19 +42,17 @@ const TRANSACTION_POLL_MS = 100
 const MAX_NEW_FILES = 4096
 const WAITING = 'changes from other devices are waiting, because a folder in conflict has to be saved first and'
 
-export interface VersionSaverHost extends CheckoutSaverHost, Pick<FolderViewsHost, 'order'> {
+export interface VersionSaverHost extends FolderUseHost {
   readonly tasks: Tasks
-  readonly closedMixtures: ClosedMixtures
   readonly warnings: Warnings
   readonly inbox: { kick(): void }
-  readonly versions: FolderList
   readonly transactions: Transactions
   readonly delegations: { readonly awaitsChanges: boolean } | undefined
 }
 
 export class VersionSaver implements MergeGate, MergeFollower {
   readonly #host: VersionSaverHost
-  readonly #changes = new Map<number, LogChanges>()
+  readonly #unseen: UnseenChanges
   /** The folders that an entry is about to mix, each with the other devices that have changed it. */
   readonly #mixing = new WeakMap<Arrived, { ino: number; devices: string[] }[]>()
   /** The folders to save, each with the device whose change is waiting, or only to wait for. */
@@ -86,8 +75,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
     this.#checkouts = new CheckoutSaver(host)
     this.#retry = new Alarm(host.timers)
     this.#holdAlarm = new Alarm(host.timers)
-    // The ops of the open batch are taken back, and their numbers are used again.
-    host.replica.localLog.holding.on(() => this.#changes.clear())
+    this.#unseen = new UnseenChanges(host)
   }
 
   check(): ((entry: Arrived) => boolean) | undefined {
@@ -136,38 +124,14 @@ export class VersionSaver implements MergeGate, MergeFollower {
     })
   }
 
-  /** This device's versions follow the moves of their folders, and become as private as other devices have made those. */
-  received({ inodes }: ChangeSet, arrived: readonly Arrived[]): void {
-    const { tree, tasks, replica, clock, posix, closedMixtures } = this.#host
+  received(changes: ChangeSet, arrived: readonly Arrived[]): void {
+    const { tasks, closedMixtures } = this.#host
     if (!this.#isOn) return
     tasks.run(EXAMINING, () => {
       for (const entry of arrived)
         for (const { ino, devices } of this.#mixing.get(entry) ?? [])
           closedMixtures.add(ino, { op: entry.inc * INO_HIGH + entry.first, devices })
-      const versions = this.#mayWrite ? this.#ownVersions() : []
-      if (versions.length === 0) return
-      const moves = arrived.flatMap(({ ops }) => ops.filter((op) => op.type === 'rename'))
-      for (const { copy, original } of versions)
-        for (const op of moves)
-          if (op.ino === original.ino && followsMoves(versionNoteOf(tree, copy)!))
-            followMove(this.#host, copy, original, op)
-      const changed = [...inodes].flatMap(([ino, was]) => {
-        const now = tree.get(ino)
-        if (!was || !now?.nlink) return []
-        if (now.mode === was.mode && now.gid === was.gid) return []
-        return now.isDir ? now : (tree.get(now.parent) ?? [])
-      })
-      const submit = (op: FactualOp): Outcome => {
-        const outcome = replica.engine.ownLog!.submitNow(op)
-        posix.watchers.tell(null, (watcher) => watcher.inodeChanged(op.ino, -1, 0))
-        return outcome
-      }
-      const writer = new TreeWriter({ tree, now: () => clock.now(), newIno: () => posix.newIno(), submit }, 'privacy')
-      for (const { copy, original } of versions) {
-        const isMoved = inodes.has(original.ino) && original.parent !== copy.parent
-        if (!isMoved && !changed.some((dir) => tree.isWithin(dir, original))) continue
-        closeVersion(writer, tree, copy, original)
-      }
+      if (this.#mayWrite) followOriginals(this.#host, changes, arrived)
     })
   }
 
@@ -195,14 +159,13 @@ export class VersionSaver implements MergeGate, MergeFollower {
    */
   #examine(entry: Arrived, context: Vector, arriving: ArrivingChanges, folders: WholeFolders): boolean {
     const { tree, replica } = this.#host
-    if (entry.ops.length === 0 || this.#isOwn(entry.inc)) return true
+    if (entry.ops.length === 0 || this.#unseen.isOwn(entry.inc)) return true
     if (replica.localLog.isHeld && this.#mustFollowHold(entry, folders)) return false
-    const unseen = this.#firstUnseenOps(entry, context)
+    const unseen = this.#unseen.firstOps(entry, context)
     if (unseen.size === 0 && filesInUse(this.#host).next().done && this.#host.files.dirtyBytes === 0) return true
-    const changersOf = (folder: number): number[] =>
-      [...unseen].flatMap(([inc, from]) => (this.#changesOf(inc).hasChanged(folder, from, folders) ? inc : []))
+    const changersOf = (folder: number): number[] => this.#unseen.changersOf(folder, unseen, folders)
     const mixed = new Set(entry.ops.flatMap((op) => arriving.removedFoldersOf(op)))
-    const ownUnseen = new Map(this.#mayWrite ? [...unseen].filter(([inc]) => this.#isOwn(inc)) : [])
+    const ownUnseen = new Map(this.#mayWrite ? [...unseen].filter(([inc]) => this.#unseen.isOwn(inc)) : [])
     const switches = this.#checkouts.endangeredBy(entry.ops, ownUnseen, folders)
     for (const change of switches)
       this.#dueCheckouts.set(change.gitDir, { change, rival: replica.log.deviceOf(entry.inc) })
@@ -211,28 +174,29 @@ export class VersionSaver implements MergeGate, MergeFollower {
     const changed = new Set(entry.ops.flatMap((op) => arriving.foldersOf(op)))
     const moved = new Set(entry.ops.flatMap((op) => versionMovedBy(tree, op) ?? []))
     for (const folder of changed.union(moved)) {
-      if (this.#isOutOfUse(folder)) continue
+      if (isOutOfUse(this.#host, folder)) continue
       const maySave = this.#mayWrite && folder.nlink > 0
       const changers = changersOf(folder.ino)
       const isLeaving = changers.length > 0 || moved.has(folder) || entry.ops.some((op) => putsAside(op, folder))
       const isAtStake = entry.ops.some((op) => discards(tree, op, folder, (ino) => this.#newFiles.has(ino)))
       const counted = isLeaving ? 'open' : isAtStake ? 'writable' : 'locked'
       // A program may make its first change while the folder is being copied.
-      const wouldMix = (): boolean => changed.has(folder) && this.#hasUnseenChanges(folder.ino, entry, context)
+      const wouldMix = (): boolean => changed.has(folder) && this.#unseen.hasOwn(folder.ino, entry, context)
       const isNeeded =
-        (changed.has(folder) && changers.some((inc) => this.#isOwn(inc))) || this.#isInUse(folder, folders, counted)
+        (changed.has(folder) && changers.some((inc) => this.#unseen.isOwn(inc))) ||
+        isInUse(this.#host, folder, folders, counted)
       if (maySave && (isNeeded || this.#mustWaitFor(folder))) {
         this.#due.set(folder.ino, isNeeded ? { device, wouldMix } : this.#due.get(folder.ino))
         isHeld = true
       } else if (changed.has(folder)) mixed.add(folder.ino)
       const created = entry.ops.filter((op) => op.type === 'create')
-      if (created.length > 0 && this.#isInUse(folder, folders, 'writable'))
+      if (created.length > 0 && isInUse(this.#host, folder, folders, 'writable'))
         for (const { ino } of created) this.#newFiles.set(ino, true)
     }
     for (const ino of isHeld ? [] : mixed) {
       const changers = changersOf(ino)
-      if (changers.length === 0 || this.#isOutOfUse(tree.get(ino)!)) continue
-      const others = [entry.inc, ...changers].filter((inc) => !this.#isOwn(inc))
+      if (changers.length === 0 || isOutOfUse(this.#host, tree.get(ino)!)) continue
+      const others = [entry.inc, ...changers].filter((inc) => !this.#unseen.isOwn(inc))
       const devices = [...new Set(others.map((inc) => replica.log.deviceOf(inc).toString('hex')))]
       this.#mixing.getOrInsert(entry, []).push({ ino, devices })
     }
@@ -248,85 +212,10 @@ export class VersionSaver implements MergeGate, MergeFollower {
     }
     const waiting = new Set(foldersOf(replica.localLog.waitingOps()))
     const mustWait = [...new Set(foldersOf(entry.ops))].some(
-      (folder) => waiting.has(folder) || this.#isInUse(folder, folders, 'open'),
+      (folder) => waiting.has(folder) || isInUse(this.#host, folder, folders, 'open'),
     )
     if (mustWait) this.#holdAlarm.after(TRANSACTION_POLL_MS, () => inbox.kick())
     return mustWait
-  }
-
-  /** Whether this device has changed a folder in a way that the entry has not seen. */
-  #hasUnseenChanges(folder: number, entry: Arrived, context: Vector): boolean {
-    const folders = new WholeFolders(this.#host.tree)
-    return [...this.#firstUnseenOps(entry, context)].some(
-      ([inc, from]) => this.#isOwn(inc) && this.#changesOf(inc).hasChanged(folder, from, folders),
-    )
-  }
-
-  /** Whether a folder is or lies in a mixture that has been put aside, or is a copy that dfs is still making. */
-  #isOutOfUse(folder: Inode): boolean {
-    const { tree, replica, versions } = this.#host
-    if (isPutAside(folderName(tree, folder))) return true
-    const mixtures = new Set(versions.folders.map((version) => asideMixtureOf(replica, version)?.ino))
-    return [...foldersUpFrom(tree, folder.ino)].some(
-      (one) => mixtures.has(one.ino) || folderName(tree, one).includes(TEMPORARY),
-    )
-  }
-
-  /**
-   * A program that holds a lock relies on the folder, even if it has not written anything yet. `counted` says which other
-   * files count, unless the folder is a mixture already: all open ones if it is leaving its path in a conflict between
-   * other devices, and the writable ones if another device discards it.
-   */
-  #isInUse(folder: Inode, folders: WholeFolders, counted: 'locked' | 'writable' | 'open'): boolean {
-    const { files, tree, posix, closedMixtures, order } = this.#host
-    const isInside = (ino: number): boolean => folders.allAround(ino).some((one) => one.ino === folder.ino)
-    // A program that waits for its turn wants to see what the holder of the lock deletes.
-    const isWaiting = counted === 'writable' && order.deviceLocks!.awaited.some(isInside)
-    const level = closedMixtures.has(folder) || isWaiting ? 'locked' : counted
-    const isLocked = (ino: number): boolean => posix.views.to.isLocked(ino) || order.deviceLocks!.reserved.includes(ino)
-    const minor = new MinorFiles(tree)
-    const holdsData = (file: Inode): boolean => file.size > 0 || !minor.isLockFile(file)
-    const counts = (file: Inode): boolean =>
-      level === 'open' ||
-      isLocked(file.ino) ||
-      (level === 'writable' && files.find(file.ino)!.writers > 0 && holdsData(file))
-    const isWork = (file: Inode): boolean => file.nlink > 0 && isInside(file.ino) && !minor.roleOf(file)
-    return (
-      [...files.dirtyFiles()].some(({ inode }) => isWork(inode) && holdsData(inode)) ||
-      openFilesIn(this.#host, folder).some((file) => counts(file) && isWork(file))
-    )
-  }
-
-  /** For each other log, the counter of the first op that is applied here, and is not in the entry's context. */
-  #firstUnseenOps(entry: Arrived, context: Vector): Map<number, number> {
-    const { journal, engine } = this.#host.replica
-    const { timeline } = engine as CausalEngine
-    const unseen = new Map<number, number>()
-    for (const inc of [journal.incarnation, ...timeline.incarnations()].filter((one) => one !== entry.inc)) {
-      const seq = Math.max((context.get(inc) ?? 0) + 1, timeline.first(inc)?.seq ?? 0)
-      const from = timeline.find(inc, seq)?.first ?? engine.nextOp(inc)
-      if (from < nextOpOf(this.#host.replica, inc)) unseen.set(inc, from)
-    }
-    return unseen
-  }
-
-  #isOwn(inc: number): boolean {
-    return this.#host.replica.log.deviceOf(inc).equals(this.#host.device.publicKey)
-  }
-
-  #changesOf(inc: number): LogChanges {
-    return this.#changes.getOrInsertComputed(inc, () => new LogChanges(this.#host.replica, inc))
-  }
-
-  /** This device's copies, each with the folder that it was made of. */
-  #ownVersions(): { copy: Inode; original: Inode }[] {
-    const { tree, replica, versions } = this.#host
-    return versions.folders.flatMap((copy) => {
-      const isOwn = this.#isOwn(Math.floor(copy.ino / INO_HIGH))
-      const note = versionNoteOf(tree, copy)
-      const original = isOwn && folderWithId(tree, replica.log, note?.provisional?.of ?? note?.mixed ?? '')
-      return original ? { copy, original } : []
-    })
   }
 
   async #saveAll(
@@ -369,10 +258,6 @@ export class VersionSaver implements MergeGate, MergeFollower {
     this.#waitingSinceMs ??= timers.nowMs()
     return timers.nowMs() - this.#waitingSinceMs < MAX_TRANSACTION_WAIT_MS
   }
-}
-
-function followsMoves({ checkout, provisional }: VersionNote): boolean {
-  return !checkout && !provisional
 }
 
 function waitingText({ code, message }: DfsError): string {
