@@ -260,6 +260,18 @@ test('a resync brings back no checkpointed database without the log that was con
   t.alike(await versionsOn(dan), ['ada with nobody', 'bob with cyd'])
 })
 
+test('an earlier, unrelated change of the device that has continued a log causes no conflict', async (t) => {
+  const { devices, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+  const [ada, bob, cyd] = devices
+  await writeAlone(bob, '-wal')
+  await run(ada, (process) => process.writeFile(`${FOLDER}/note`, 'create', 'note', true))
+  await meet(bob, cyd)
+  await meet(cyd, ada)
+  for (const suffix of ['-wal', ''] as const) await writeAlone(ada, suffix)
+  await meet(ada, bob)
+  t.alike(await versionsOn(bob), ['ada with ada'])
+})
+
 test('a resync repeats a commit whose pages the others have already, so that a rollback conflicts with it', async (t) => {
   const { devices, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob'])
   const [ada, bob] = devices

@@ -1,4 +1,5 @@
 /** Keeps one view consistent while a slice of other devices' entries is merged. */
+import type { Op } from '../../log/ops.js'
 import { JOURNALS, SHARED_MEMORY, type Suffix } from '../../tree/companions.js'
 import { isUnchanged } from '../../tree/content-mark.js'
 import { WAS_APPENDED_TO, type Inode } from '../../tree/inode.js'
@@ -51,10 +52,9 @@ export function guard(
   const before = snapshots(members)
   const paired = view.hasCompanions && !view.isLocked && mayWrite ? tree.pairs.membersFor(view) : undefined
   const kept = paired ? snapshots(paired) : before
-  const isUnseen = (suffix: Suffix, { isOwn, size, version }: Snapshot) => {
-    return suffix !== SHARED_MEMORY && isOwn && size > 0 && !effects.haveAllSeen(version)
-  }
-  const hasOwnUnseen = [...before].some(([suffix, snapshot]) => isUnseen(suffix, snapshot))
+  const own = [...before].filter(([suffix, { isOwn, size }]) => suffix !== SHARED_MEMORY && isOwn && size > 0)
+  const writers = own.length > 0 ? effects.viewsOf(mayDisturb(view, host)) : []
+  const hasOwnUnseen = own.some(([, { version }]) => writers.some((by) => !by.sees(version)))
   const toCommit = view.isLocked ? view.journalToCommit : undefined
   // A commit writes nothing more to the database, so it would not publish the view.
   const mayCommit = toCommit !== undefined && isReplayable(toCommit, host)
@@ -88,6 +88,15 @@ export function guard(
     view.freeze(kept)
     view.isDiverged = isReplaced
     return isTorn || (isReplaced && hasOwnUnseen)
+  }
+}
+
+/** Returns a predicate for ops on a member, or on a removed file or a conflict copy, which may take a member's name. */
+function mayDisturb(view: FileView, { replica: { tree } }: ReplaysHost): (op: Op) => boolean {
+  const touches = view.touchedBy()
+  return (op) => {
+    const ino = op.type === 'content' || 'parent' in op ? op.ino : 0
+    return touches(op) || tree.rows.resolve(ino) !== ino || tree.get(ino)?.nlink === 0 || tree.rows.conflicts.has(ino)
   }
 }
 

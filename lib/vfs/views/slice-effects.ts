@@ -11,8 +11,7 @@ export interface Effect {
 
 export class SliceEffects {
   readonly #byInode = new Map<number, Effect[]>()
-  /** For each log, the view of its first entry with ops. Later entries have seen at least as much. */
-  readonly #least = new Map<number, View>()
+  readonly #entries: { ops: readonly Op[]; by: View }[] = []
 
   /** Call it before the slice is applied. */
   constructor(slice: readonly Arrived[], engine: CausalEngine) {
@@ -24,7 +23,7 @@ export class SliceEffects {
         context.set(other, contexts.has(other) ? Math.min(seq, engine.applied(other)) : seq)
       contexts.set(inc, context)
       const by = engine.timeline.view(inc, context)
-      if (ops.length > 0 && !this.#least.has(inc)) this.#least.set(inc, by)
+      if (ops.length > 0) this.#entries.push({ ops, by })
       for (const op of ops) if (op.type === 'content') this.#add(op.ino, { op, by })
     }
   }
@@ -34,8 +33,10 @@ export class SliceEffects {
     return this.#byInode.get(ino) ?? []
   }
 
-  haveAllSeen(op: number): boolean {
-    return [...this.#least.values()].every((by) => by.sees(op))
+  /** The views of the entries with such an op. If there are none, any entry may be the cause of a change, so all count. */
+  viewsOf(isRelated: (op: Op) => boolean): View[] {
+    const related = this.#entries.filter(({ ops }) => ops.some(isRelated))
+    return (related.length > 0 ? related : this.#entries).map(({ by }) => by)
   }
 
   #add(ino: number, effect: Effect): void {
