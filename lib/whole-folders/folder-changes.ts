@@ -1,7 +1,7 @@
 /** Tells which whole folders a log has changed, and which ones an arriving op would change. */
 import { isTidying } from '../log/facts.js'
 import { S_IFDIR, S_IFMT, S_IFREG } from '../log/fields.js'
-import { INO_HIGH, isFactual, type Op, type RenameOp, type UnlinkOp, type XattrOp } from '../log/ops.js'
+import { INO_HIGH, isFactual, type CreateOp, type Op, type RenameOp, type UnlinkOp, type XattrOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { splitSuffix } from '../tree/companions.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
@@ -36,16 +36,19 @@ function placesOf(tree: Tree, op: Op): number[] {
 /** Whether an op only tidies up, or concerns only minor files. `here` gives the folder of this tree that a parent stands for. */
 function isMinor(tree: Tree, minor: MinorFiles, op: Op, here = (ino: number): number => ino): boolean {
   if (isFactual(op) && isTidying(op)) return true
-  if (preparesLock(minor, tree, op)) return true
+  if (holdsNoData(minor, tree, op)) return true
   if (op.type === 'content') return minor.roleOf(tree.get(op.ino)) !== undefined
   if (op.type === 'rename' && !minor.roleAt(here(op.newParent), op.newName)) return false
   return 'parent' in op && minor.roleAt(here(op.parent), op.name) !== undefined
 }
 
-/** Programs create or empty a lock file before it is their turn. */
-function preparesLock(minor: MinorFiles, tree: Tree, op: Op): boolean {
-  if (op.type === 'create') return (op.mode & S_IFMT) === S_IFREG && isLockFileName(op.name)
-  return op.type === 'content' && op.size === 0 && minor.isLockFile(tree.get(op.ino))
+/** Programs create or empty a lock file before it is their turn, and readers of a database create and remove its log. */
+function holdsNoData(minor: MinorFiles, tree: Tree, op: Op): boolean {
+  if (op.type === 'create')
+    return (op.mode & S_IFMT) === S_IFREG && (isLockFileName(op.name) || splitSuffix(op.name).suffix !== '')
+  const file = op.type === 'content' || op.type === 'unlink' ? tree.get(op.ino) : undefined
+  if (op.type === 'unlink') return file?.isFile === true && file.size === 0 && splitSuffix(op.name).suffix !== ''
+  return op.type === 'content' && op.size === 0 && minor.isLockFile(file)
 }
 
 function isForVersion(op: RenameOp): boolean {
@@ -84,6 +87,8 @@ export function versionMovedBy(tree: Tree, op: Op): Inode | undefined {
 export class ArrivingChanges {
   /** The folders here with which a merge will unite those that the arriving ops create. */
   readonly #namesakes = new Map<number, number>()
+  /** The files whose creation was no change, and to which no data has been written since. They are not in the tree yet. */
+  readonly #empty = new Map<number, CreateOp>()
   readonly #minor: MinorFiles
 
   constructor(
@@ -97,6 +102,14 @@ export class ArrivingChanges {
   foldersOf(op: Op): Inode[] {
     const { tree } = this
     const here = (ino: number): number => this.#namesakes.get(ino) ?? ino
+    const created = op.type === 'content' || op.type === 'unlink' ? this.#empty.get(op.ino) : undefined
+    if (created) {
+      const isEmpty = op.type !== 'content' || op.size === 0
+      if (!isEmpty) this.#empty.delete(created.ino)
+      return isEmpty ? [] : this.folders.allAround(here(created.parent))
+    }
+    if (op.type === 'create' && holdsNoData(this.#minor, tree, op) && !this.#minor.roleAt(here(op.parent), op.name))
+      this.#empty.set(op.ino, op)
     const places = placesOf(tree, op).map(here)
     if (op.type === 'create' && (op.mode & S_IFMT) === S_IFDIR) {
       const parent = tree.get(places[0] ?? 0)

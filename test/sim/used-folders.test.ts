@@ -175,6 +175,29 @@ test('a program that waits for a lock sees what the last holder has deleted', as
   t.alike(await states(ada), ['app: later'])
 })
 
+test('a reader that creates and removes an empty journal has not changed the folder', async (t) => {
+  const { ada, bob, user, program, state, timed, meet, states, end } = await connected(t)
+  await timed(program.close(state))
+  await meet()
+  await timed(program.close(await timed(program.open(`${APP}/state-wal`, 'create'))))
+  await timed(program.unlink(`${APP}/state-wal`))
+  await timed(user.writeFile(`${APP}/state`, 'replace', 'second'))
+  await end()
+  for (const device of [ada, bob]) t.alike(await states(device), ['app: second'])
+})
+
+test('data in a new journal or lock file counts as a change', async (t) => {
+  for (const name of ['state-wal', 'Cargo.lock']) {
+    const { bob, user, program, timed, meet, states } = await connected(t)
+    await timed(program.lock(await timed(program.open(`${APP}/.dfs-whole`, 'update')), [0, 1], 'write'))
+    await meet()
+    await timed(user.writeFile(`${APP}/${name}`, 'create', 'data', true))
+    await meet(bob, user.device)
+    t.absent(await program.exists(`${APP}/${name}`), name)
+    t.is((await states(bob)).length, 2)
+  }
+})
+
 test('the mounts are told of the attributes of a file that has passed to a version', async (t) => {
   const { bob, user, timed } = await connected(t)
   const { posix, paths } = bob.s.drive!
