@@ -198,6 +198,17 @@ test('data in a new journal or lock file counts as a change', async (t) => {
   }
 })
 
+test('a lock goes on excluding other devices after it has passed to a provisional version', async (t) => {
+  const { bob, user, program, state, timed, states } = await connected(t)
+  await timed(program.lock(state, [0, 1], 'write'))
+  await timed(user.writeFile(`${APP}/log`, 'create', 'starting', true))
+  t.is((await states(bob)).length, 2)
+  const theirs = await timed(user.open(`${APP}/state`, 'update'))
+  await timed(t.exception(user.lock(theirs, [0, 1], 'write'), /EAGAIN/))
+  await timed(program.exit())
+  await timed(t.execution(user.lock(theirs, [0, 1], 'write')))
+})
+
 test('the mounts are told of the attributes of a file that has passed to a version', async (t) => {
   const { bob, user, timed } = await connected(t)
   const { posix, paths } = bob.s.drive!

@@ -93,7 +93,7 @@ export class DeviceLocks {
   constructor(host: DeviceLocksHost, views: FileViews) {
     this.#host = host
     this.#views = views
-    this.#folders = new FolderKeys(host.replica.tree)
+    this.#folders = new FolderKeys(host.replica)
     // A reservation goes by node, so that it passes to a saved version of its folder as an open file does.
     host.posix.holders.add((ino) => this.#reserved.size > 0 && this.reserved.includes(ino))
     this.#reconnectedMs = host.tasks.log.wasInterrupted(RECENT_FAULT_MS)
