@@ -1,7 +1,7 @@
 /** Tells which whole folders a log has changed, and which ones an arriving op would change. */
 import { isTidying } from '../log/facts.js'
 import { S_IFDIR, S_IFMT, S_IFREG } from '../log/fields.js'
-import { INO_HIGH, isFactual, type CreateOp, type Op, type RenameOp, type UnlinkOp, type XattrOp } from '../log/ops.js'
+import { INO_HIGH, isFactual, type Op, type RenameOp, type UnlinkOp, type XattrOp } from '../log/ops.js'
 import type { Replica } from '../replica/replica.js'
 import { splitSuffix } from '../tree/companions.js'
 import { isConflictName, plainName } from '../tree/conflict-name.js'
@@ -22,6 +22,8 @@ import { MinorFiles } from '../tree/minor-files.js'
 import { recentOp } from './version-edits.js'
 
 const TEMPORARY_SEC = 60
+/** Room for the process id and the host name of a lock's holder. */
+const MAX_LOCK_FILE_BYTES = 128
 
 /** The inodes in or at which an op changes what programs read. dfs tidies up conflict copies by itself. */
 function placesOf(tree: Tree, op: Op): number[] {
@@ -36,7 +38,6 @@ function placesOf(tree: Tree, op: Op): number[] {
 /** Whether an op only tidies up, or concerns only minor files. `here` gives the folder of this tree that a parent stands for. */
 function isMinor(tree: Tree, minor: MinorFiles, op: Op, here = (ino: number): number => ino): boolean {
   if (isFactual(op) && isTidying(op)) return true
-  if (holdsNoData(minor, tree, op)) return true
   if (op.type === 'content') return minor.roleOf(tree.get(op.ino)) !== undefined
   if (op.type === 'rename' && !minor.roleAt(here(op.newParent), op.newName)) return false
   return 'parent' in op && minor.roleAt(here(op.parent), op.name) !== undefined
@@ -87,29 +88,28 @@ export function versionMovedBy(tree: Tree, op: Op): Inode | undefined {
 export class ArrivingChanges {
   /** The folders here with which a merge will unite those that the arriving ops create. */
   readonly #namesakes = new Map<number, number>()
-  /** The files whose creation was no change, and to which no data has been written since. They are not in the tree yet. */
-  readonly #empty = new Map<number, CreateOp>()
+  /** The folders of the files whose creation is no change. These files are not in the tree yet. */
+  readonly #harmless = new Map<number, number>()
   readonly #minor: MinorFiles
 
   constructor(
     private readonly tree: Tree,
     private readonly folders: WholeFolders,
+    private readonly isOpen: (ino: number) => boolean,
   ) {
     this.#minor = new MinorFiles(tree)
   }
 
-  /** Call it for the ops in their order. */
+  /** Call it for the ops in their order. An op may be asked about again. */
   foldersOf(op: Op): Inode[] {
     const { tree } = this
     const here = (ino: number): number => this.#namesakes.get(ino) ?? ino
-    const created = op.type === 'content' || op.type === 'unlink' ? this.#empty.get(op.ino) : undefined
-    if (created) {
-      const isEmpty = op.type !== 'content' || op.size === 0
-      if (!isEmpty) this.#empty.delete(created.ino)
-      return isEmpty ? [] : this.folders.allAround(here(created.parent))
+    const created = op.type === 'content' || op.type === 'unlink' ? this.#harmless.get(op.ino) : undefined
+    if (created) return op.type === 'content' && op.size > 0 ? this.folders.allAround(created) : []
+    if (this.#isHarmless(op, here)) {
+      if (op.type === 'create') this.#harmless.set(op.ino, here(op.parent))
+      return []
     }
-    if (op.type === 'create' && holdsNoData(this.#minor, tree, op) && !this.#minor.roleAt(here(op.parent), op.name))
-      this.#empty.set(op.ino, op)
     const places = placesOf(tree, op).map(here)
     if (op.type === 'create' && (op.mode & S_IFMT) === S_IFDIR) {
       const parent = tree.get(places[0] ?? 0)
@@ -128,6 +128,18 @@ export class ArrivingChanges {
       return around.length > 0 ? around : this.folders.allAround(this.#successorOf(ino))
     })
     return folders.length > 0 && isMinor(tree, this.#minor, op, here) ? [] : folders
+  }
+
+  /** An op without data is merged before any version is saved, so it must not displace or remove a file that matters here. */
+  #isHarmless(op: Op, here: (ino: number) => number): boolean {
+    const { tree } = this
+    if (!holdsNoData(this.#minor, tree, op)) return false
+    if (op.type === 'content') return tree.get(op.ino)!.size <= MAX_LOCK_FILE_BYTES
+    if (op.type !== 'create') return op.type === 'unlink' && !this.isOpen(op.ino)
+    const dir = tree.get(here(op.parent))
+    if (!dir?.nlink || this.#minor.roleAt(dir.ino, op.name)) return false
+    const there = tree.get(tree.lookup(dir, op.name))
+    return !there || (there.isFile && there.size === 0 && isLockFileName(op.name))
   }
 
   /** The removed folders that an op may bring back. */
@@ -189,7 +201,7 @@ export class LogChanges {
       // Choosing a version counts as a change, so that the opposite choice on another device cannot delete it.
       const places = isChoice(op) || keepsProvisional(tree, op) ? [op.ino] : placesOf(tree, op)
       const changed = places.flatMap((ino) => folders.allAround(ino))
-      if (changed.length === 0 || isMinor(tree, minor, op)) continue
+      if (changed.length === 0 || isMinor(tree, minor, op) || holdsNoData(minor, tree, op)) continue
       for (const { ino } of changed) this.#last.set(ino, this.#to)
     }
     return (this.#last.get(folder) ?? -1) >= from

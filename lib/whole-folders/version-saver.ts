@@ -84,7 +84,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
     this.#dueCheckouts.clear()
     if (!this.#isOn) return void warnings.clear(TASK)
     const folders = new WholeFolders(tree)
-    const arriving = new ArrivingChanges(tree, folders)
+    const arriving = new ArrivingChanges(tree, folders, this.#isOpen)
     const contexts = new Map<number, Vector>()
     const taken: Vector = new Map()
     return (entry) => {
@@ -142,6 +142,8 @@ export class VersionSaver implements MergeGate, MergeFollower {
     this.#host.edits.close()
     if (!this.#host.replica.localLog.isHeld) await this.#saving
   }
+
+  readonly #isOpen = (ino: number): boolean => this.#host.files.find(ino) !== undefined
 
   get #isOn(): boolean {
     const { replica } = this.#host
@@ -207,7 +209,7 @@ export class VersionSaver implements MergeGate, MergeFollower {
   #mustFollowHold(entry: Arrived, folders: WholeFolders): boolean {
     const { tree, replica, inbox } = this.#host
     const foldersOf = (ops: readonly Op[]): Inode[] => {
-      const changes = new ArrivingChanges(tree, folders)
+      const changes = new ArrivingChanges(tree, folders, this.#isOpen)
       return ops.flatMap((op) => changes.foldersOf(op))
     }
     const waiting = new Set(foldersOf(replica.localLog.waitingOps()))

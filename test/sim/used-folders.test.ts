@@ -186,6 +186,42 @@ test('a reader that creates and removes an empty journal has not changed the fol
   for (const device of [ada, bob]) t.alike(await states(device), ['app: second'])
 })
 
+test("no version gets the other device's journal or lock file, also if it is created in an entry of its own", async (t) => {
+  for (const [name, removes] of [
+    ['state-wal', true],
+    ['state-wal', false],
+    ['Cargo.lock', false],
+  ] as const) {
+    const { ada, bob, user, program, state, timed, meet, text, end } = await connected(t)
+    await timed(program.close(state))
+    await meet()
+    for (const process of [program, user]) {
+      const file = await timed(process.open(`${APP}/${name}`, 'create'))
+      await timed(process.write(file, 0, process.device.name).then(() => process.close(file)))
+      await timed(process.writeFile(`${APP}/state`, 'replace', process.device.name))
+    }
+    if (removes) await timed(program.unlink(`${APP}/${name}`))
+    await end()
+    const found: Record<string, string[]> = { ada: [], bob: [] }
+    const paths = (await timed(user.filesBelow(TOP))).filter((path) => !path.includes('(mixed)'))
+    for (const folder of paths.filter((path) => path.endsWith('/state')).map((path) => path.slice(0, -'state'.length)))
+      for (const path of paths.filter((one) => one.startsWith(folder) && /\/(state[^/]+|Cargo[^/]+)$/.test(one)))
+        found[await text(user, `${folder}state`)].push(`${path.slice(folder.length)}: ${await text(user, path)}`)
+    const [ours, theirs] = [ada, bob].map((device) => found[device.name].filter((one) => !one.endsWith(': ')))
+    t.alike([ours, theirs], [[`${name}: ada`], removes ? [] : [`${name}: bob`]])
+  }
+})
+
+test('emptying a file with data is a change, even if it is named like a lock file', async (t) => {
+  const { bob, user, program, state, timed, text, states } = await connected(t)
+  const data = 'package\n'.repeat(100)
+  await timed(user.writeFile(`${APP}/Cargo.lock`, 'create', data, true))
+  await timed(program.lock(state, [0, 1], 'write'))
+  await timed(user.close(await timed(user.open(`${APP}/Cargo.lock`, 'replace'))))
+  t.is(await text(program, `${APP}/Cargo.lock`), data)
+  t.is((await states(bob)).length, 2)
+})
+
 test('data in a new journal or lock file counts as a change', async (t) => {
   for (const name of ['state-wal', 'Cargo.lock']) {
     const { bob, user, program, timed, meet, states } = await connected(t)
