@@ -56,14 +56,14 @@ export const BUDGET_SECONDS = { core: 9 * 60, full: 45 * 60 }
 
 /**
  * Slow tests of the browser, of NAT routers, of many devices, of pauses, of placement, of programs with strong order, of kills,
- * of restores, of the history and of npm. The full tier has shorter tests of each.
+ * of restores, of lock files, of the history and of npm. The full tier has shorter tests of each.
  */
 export const LONG = new Set([
   ...within('gateway', 'page-changes page-manage page-photos'),
   ...within('network', 'former-bytes history internet many npm-install pause placement running-copy staying'),
   'order/programs',
   ...within('crash', 'kill quota repack'),
-  'sim/kills',
+  ...within('sim', 'kills lock-files'),
 ])
 
 /** The system tests of the core, chosen by risk to data, plus a short test of each outside program and protocol. */

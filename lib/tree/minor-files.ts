@@ -27,17 +27,22 @@ export class MinorFiles {
 
   /** A removed file counts under its last name. */
   roleOf(file: Inode | undefined): MinorRole | undefined {
-    const { tree } = this
     // Finding a name scans its folder, so the folder is checked first.
     if (!file || !this.mayBeIn(file.parent)) return undefined
-    const place = file.nlink > 0 ? tree.rows.findName(file.parent, file.ino) : tree.rows.orphan(file.ino)
-    return place && this.roleAt(place.parent, tree.openName(place.key, place.name))
+    const place = this.#lastNameOf(file)
+    return place && this.roleAt(place.parent, place.name)
   }
 
   /** Whether a file is named like one that exists to be locked. It may also hold data, as `Cargo.lock` does. */
   isLockFile(file: Inode | undefined): boolean {
-    const place = file?.isFile ? this.tree.rows.findName(file.parent, file.ino) : undefined
-    return place !== undefined && isLockFileName(this.tree.openName(place.key, place.name))
+    const place = file?.isFile ? this.#lastNameOf(file) : undefined
+    return place !== undefined && isLockFileName(plainName(place.name))
+  }
+
+  #lastNameOf(file: Inode): { parent: number; name: Buffer } | undefined {
+    const { tree } = this
+    const place = file.nlink > 0 ? tree.rows.findName(file.parent, file.ino) : tree.rows.orphan(file.ino)
+    return place && { parent: place.parent, name: tree.openName(place.key, place.name) }
   }
 
   /** The role of a conflict copy that is not a folder, and its name. */

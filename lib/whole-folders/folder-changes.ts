@@ -139,7 +139,7 @@ export class ArrivingChanges {
     const dir = tree.get(here(op.parent))
     if (!dir?.nlink || this.#minor.roleAt(dir.ino, op.name)) return false
     const there = tree.get(tree.lookup(dir, op.name))
-    return !there || (there.isFile && there.size === 0 && isLockFileName(op.name))
+    return !there || (there.isFile && there.size <= MAX_LOCK_FILE_BYTES && isLockFileName(op.name))
   }
 
   /** The removed folders that an op may bring back. */
@@ -152,7 +152,7 @@ export class ArrivingChanges {
         at = tree.get(tree.rows.orphan(at.ino)?.parent ?? 0)
       }
     }
-    const isChange = found.size > 0 && !(isFactual(op) && isTidying(op))
+    const isChange = found.size > 0 && !(isFactual(op) && isTidying(op)) && !holdsNoData(this.#minor, tree, op)
     // After a mere move, the review brings the contents back (lib/offline-work/emptied-folders.ts).
     if (op.type === 'rename' && !isForVersion(op)) found.delete(op.ino)
     return isChange ? [...found].filter((ino) => tree.get(ino)!.isDir) : []

@@ -4,17 +4,24 @@ import type { Inode } from '../tree/inode.js'
 import { MinorFiles } from '../tree/minor-files.js'
 import type { Tree } from '../tree/tree.js'
 import { entriesOf } from '../tree/walk.js'
+import { isLockFileName, isMarker } from '../tree/whole-folder-kinds.js'
 import type { EntryFilter } from './folder-copy.js'
 
 /**
  * Leaves out locks, which nobody would release, and gives this device's record of the working files its name back.
- * `isOwnRecent` tells whether this device wrote a file that the present merge has displaced.
+ * `isOwnRecent` tells whether this device wrote a file that the present merge has displaced, and `isForeign` whether only
+ * another device uses a file.
  */
-export function ownEntries(tree: Tree, isOwnRecent: (copy: Inode) => boolean): EntryFilter {
+export function ownEntries(
+  tree: Tree,
+  isOwnRecent: (copy: Inode) => boolean,
+  isForeign: (file: Inode) => boolean,
+): EntryFilter {
   const minor = new MinorFiles(tree)
   return (dir, name, inode) => {
     const role = inode.isDir ? undefined : minor.roleAt(dir, name)
-    if (role === undefined) return inode
+    const isEmptyLock = inode.isFile && inode.size === 0 && isLockFileName(name) && !isMarker(name.toString('latin1'))
+    if (role === undefined) return isEmptyLock && isForeign(inode) ? undefined : inode
     if (role === 'lock' || isConflictName(name)) return undefined
     if (role === 'cache') return inode
     const displaced = [...entriesOf(tree, dir)]

@@ -29,7 +29,11 @@ export interface Rival {
 /** Programs that are using the folder go on in the copy. Throws as `VersionEdits.copy`. */
 export async function saveVersion(host: SaveVersionHost, folder: Inode, rival: Rival): Promise<void> {
   const { tree, clock, replica, edits } = host
-  const filter = ownEntries(tree, (copy) => isOwnRecent(host, copy))
+  const filter = ownEntries(
+    tree,
+    (copy) => isOwnRecent(host, copy),
+    (file) => isForeignRecent(host, file),
+  )
   await withCopy(host, folder, filter, (copy, temporary) => {
     const original = tree.get(folder.ino)
     if (!original?.nlink) return
@@ -110,4 +114,11 @@ function isOwnRecent({ tree, replica, device }: SaveVersionHost, { ino, version 
   const op = tree.rows.conflicts.get(ino)?.op
   const isRecent = op !== undefined && !replica.applier.order.to.unsettled.isFinal(op)
   return isRecent && replica.log.deviceOf(logOf(version || ino)).equals(device.publicKey)
+}
+
+/** Whether another device has recently created a file that no program here has open. */
+function isForeignRecent({ tree, replica, files, device }: SaveVersionHost, file: Inode): boolean {
+  const op = Math.abs(tree.rows.findName(file.parent, file.ino)?.op ?? 0)
+  const isRecent = op !== 0 && !replica.applier.order.to.unsettled.isFinal(op)
+  return isRecent && !files.find(file.ino) && !replica.log.deviceOf(logOf(op)).equals(device.publicKey)
 }

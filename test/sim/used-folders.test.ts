@@ -222,6 +222,31 @@ test('emptying a file with data is a change, even if it is named like a lock fil
   t.is((await states(bob)).length, 2)
 })
 
+test("a version does not get the other device's new lock file, which nobody would remove", async (t) => {
+  const { user, program, state, timed, meet, end } = await connected(t)
+  await meet()
+  await timed(program.write(state, 0, 'later').then(() => program.fsync(state)))
+  await timed(user.close(await timed(user.open(`${APP}/index.lock`, 'exclusive'))))
+  await timed(user.writeFile(`${APP}/records/new`, 'create', 'new', true))
+  await timed(user.unlink(`${APP}/index.lock`))
+  await end()
+  const paths = (await timed(user.filesBelow(TOP))).filter((path) => !path.includes('(mixed)'))
+  t.alike(
+    ['/state', '/index.lock'].map((name) => paths.filter((path) => path.endsWith(name)).length),
+    [2, 0],
+  )
+})
+
+test('a new lock file does not make a deleted folder a mixture', async (t) => {
+  const { user, program, state, timed, meet, end, paths } = await connected(t)
+  await timed(program.close(state))
+  await meet()
+  await timed(paths.rm(`/${APP}`, { recursive: true }))
+  await timed(program.open(`${APP}/lock`, 'create'))
+  await end()
+  t.alike(await timed(user.filesBelow(TOP)), [`${APP}/lock`])
+})
+
 test('data in a new journal or lock file counts as a change', async (t) => {
   for (const name of ['state-wal', 'Cargo.lock']) {
     const { bob, user, program, timed, meet, states } = await connected(t)

@@ -38,6 +38,12 @@ export class DisplacedFiles {
     if (displaced.length > 0) void this.#forgetClosed(displaced)
   }
 
+  /** This device has published a view. If that has made a conflict copy of an open file, the file was opened at `place`. */
+  note(ino: number, place: Place): void {
+    const isDisplaced = this.#host.replica.tree.rows.conflicts.has(ino)
+    if (isDisplaced && this.#isOpen(ino) && !this.#from.has(ino)) this.#from.set(ino, place)
+  }
+
   /** A handle of the file was closed. */
   released(ino: number): void {
     if (this.#from.has(ino) && !this.#isOpen(ino)) void this.#forgetClosed([ino])

@@ -521,6 +521,9 @@ export class FileViews {
   #publish(view: FileView): void {
     if (!view.isFrozen || view.isScratch) return
     const { journal } = this.#host.replica
+    const openedAs = this.lostName(view) ?? view.names?.shown
+    const home = view.names?.home
+    const theirs = home && this.#tree.fileAt(home)
     try {
       view.publish()
     } catch (error) {
@@ -528,6 +531,8 @@ export class FileViews {
       journal.stop(error as Error)
       throw error
     }
+    if (openedAs) this.#displaced.note(view.main!.ino, openedAs)
+    if (theirs) this.#displaced.note(theirs.ino, home)
     this.#update(view)
   }
 
