@@ -7,6 +7,9 @@ import { folderName } from './tree-units.js'
 import { kindOf } from './whole-folders.js'
 import { FOLDER_VIEWS, isRegenerated, PYTHON_CACHE } from './regenerated-files.js'
 
+/** Room for the process id and the host name of a lock's holder. */
+const MAX_LOCK_FILE_BYTES = 128
+
 /** A folder that is or leads to one with minor files. `path` is relative to their whole folder, as `MinorFile.dir`. */
 interface Place {
   readonly rows: readonly MinorFile[]
@@ -33,9 +36,9 @@ export class MinorFiles {
     return place && this.roleAt(place.parent, place.name)
   }
 
-  /** Whether a file is named like one that exists to be locked. It may also hold data, as `Cargo.lock` does. */
+  /** Whether a file exists to be locked, judging by its name and size. `Cargo.lock` has such a name, but holds data. */
   isLockFile(file: Inode | undefined): boolean {
-    const place = file?.isFile ? this.#lastNameOf(file) : undefined
+    const place = file?.isFile && file.size <= MAX_LOCK_FILE_BYTES ? this.#lastNameOf(file) : undefined
     return place !== undefined && isLockFileName(plainName(place.name))
   }
 

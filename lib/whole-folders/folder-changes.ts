@@ -22,8 +22,6 @@ import { MinorFiles } from '../tree/minor-files.js'
 import { recentOp } from './version-edits.js'
 
 const TEMPORARY_SEC = 60
-/** Room for the process id and the host name of a lock's holder. */
-const MAX_LOCK_FILE_BYTES = 128
 
 /** The inodes in or at which an op changes what programs read. dfs tidies up conflict copies by itself. */
 function placesOf(tree: Tree, op: Op): number[] {
@@ -134,12 +132,12 @@ export class ArrivingChanges {
   #isHarmless(op: Op, here: (ino: number) => number): boolean {
     const { tree } = this
     if (!holdsNoData(this.#minor, tree, op)) return false
-    if (op.type === 'content') return tree.get(op.ino)!.size <= MAX_LOCK_FILE_BYTES
-    if (op.type !== 'create') return op.type === 'unlink' && !this.isOpen(op.ino)
+    if (op.type === 'unlink') return !this.isOpen(op.ino)
+    if (op.type !== 'create') return true
     const dir = tree.get(here(op.parent))
     if (!dir?.nlink || this.#minor.roleAt(dir.ino, op.name)) return false
     const there = tree.get(tree.lookup(dir, op.name))
-    return !there || (there.isFile && there.size <= MAX_LOCK_FILE_BYTES && isLockFileName(op.name))
+    return !there || this.#minor.isLockFile(there)
   }
 
   /** The removed folders that an op may bring back. */

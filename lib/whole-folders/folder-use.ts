@@ -44,7 +44,7 @@ export function isInUse(
   const level = closedMixtures.has(folder) || isWaiting ? 'locked' : counted
   const isLocked = (ino: number): boolean => posix.views.to.isLocked(ino) || order.deviceLocks!.reserved.includes(ino)
   const minor = new MinorFiles(tree)
-  const holdsData = (file: Inode): boolean => file.size > 0 || !minor.isLockFile(file)
+  const holdsData = (file: Inode): boolean => !minor.isLockFile(file)
   const counts = (file: Inode): boolean =>
     level === 'open' ||
     isLocked(file.ino) ||

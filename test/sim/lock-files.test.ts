@@ -6,8 +6,10 @@ import { Process } from './devices/units/process.js'
 
 const ROUNDS = 20
 
-for (const folder of ['units', 'units/whole/app']) {
-  test(`a lock file that its users empty and write guards a counter in ${folder}`, async (t) => {
+const CASES = ['units', 'units/whole/app'].flatMap((folder) => ['empty', 'remove'].map((action) => [folder, action]))
+
+for (const [folder, action] of CASES) {
+  test(`a lock file that its users write and ${action} guards a counter in ${folder}`, async (t) => {
     const { devices, wait } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'], 'whole')
     const { world } = devices[0]
     const [lock, counter] = [`${folder}/lock`, `${folder}/counter`]
@@ -18,12 +20,15 @@ for (const folder of ['units', 'units/whole/app']) {
       wait(3000),
     ])
     let [inside, overlaps, pid] = [0, 0, 1]
-    const increment = async (device: SimDevice) => {
+    const increment = async (device: SimDevice): Promise<void> => {
       const process = new Process(device, ++pid)
       const file = await process.open(lock, 'replace')
       await process.fsync(file)
       const isRefused = (error: Error) => /EAGAIN/.test(error.message) || Promise.reject(error)
       while (await process.lock(file, [0, 1], 'write').catch(isRefused)) await sleep(100)
+      // The last holder may have removed the file that this program has locked.
+      const current = action === 'remove' ? await process.open(lock, 'read').catch(() => undefined) : file
+      if (current?.node !== file.node) return process.exit().then(() => increment(device))
       if (inside++ > 0) overlaps++
       await process.write(file, 0, device.name)
       await process.fsync(file)
@@ -31,6 +36,7 @@ for (const folder of ['units', 'units/whole/app']) {
       await sleep(100)
       await process.writeFile(counter, 'replace', String(count + 1))
       inside--
+      if (action === 'remove') await process.unlink(lock)
       await process.exit()
       await sleep(200)
     }
