@@ -11,7 +11,7 @@ import { readingBits } from '../tree/permissions.js'
 import { ROTATION_SUFFIX } from '../tree/merge/saves.js'
 import { folderName, listingByNames, TreeUnits } from '../tree/tree-units.js'
 import { GuardedTable } from '../vfs/views/guarded-table.js'
-import { displacedDatabases, supersededDatabases } from './displaced-databases.js'
+import { displacedDatabases } from './displaced-databases.js'
 import { hasUnseenChanges, namesBelow, type DivergedFoldersHost } from './diverged-folders.js'
 import { earlierCopyWith } from './former-journals.js'
 import { fileAt, mainName, membersOf, unitAt, type Members } from './members.js'
@@ -59,7 +59,7 @@ export interface ContestsHost extends DivergedFoldersHost {
 export class Contests {
   /** The present inodes that keep their names and contents. */
   readonly theirs = new Set<number>()
-  /** The former files that go into `copies`, or that one of those makes unnecessary. */
+  /** The former files that go into `copies`. */
   readonly ours = new Set<number>()
   readonly copies: Copy[] = []
   /** The files that this device has moved or restricted, each with the file by which the others have replaced it. */
@@ -109,7 +109,6 @@ export class Contests {
     const { old, changes } = this.#host
     for (const ino of [...changes.touched.keys()]) this.#restoreMovedFolder(ino)
     for (const ino of changes.touched.keys()) this.#noteReplacements(ino)
-    for (const { ino } of supersededDatabases(old)) this.ours.add(ino)
     for (const { files, from } of displacedDatabases(old)) {
       for (const { ino } of files.values()) this.ours.add(ino)
       this.copies.push({ files, from, beside: undefined, theirs: undefined, strays: [] })

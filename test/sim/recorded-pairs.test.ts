@@ -247,7 +247,7 @@ test('a resync puts a log that has lost its database beside no other', async (t)
   t.alike(await versionsOn(cyd), ['ada with nobody', 'nobody with cyd'])
 })
 
-test('a resync brings back no checkpointed database without the log that was continued beside its equal', async (t) => {
+test('a checkpointed database whose log another device has continued leaves no copy without that log', async (t) => {
   const { devices, meet, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd', 'dan'])
   const [ada, bob, cyd, dan] = devices
   for (const suffix of ['-wal', ''] as const) await writeAlone(bob, suffix)
@@ -255,7 +255,7 @@ test('a resync brings back no checkpointed database without the log that was con
   await meet(bob, cyd)
   await writeAlone(cyd, '-wal')
   await meet(ada, cyd)
-  t.alike(await versionsOn(cyd), ['ada with nobody', 'bob with cyd', 'bob with nobody'])
+  t.alike(await versionsOn(cyd), ['ada with nobody', 'bob with cyd'])
   await resync(cyd, dan, meet)
   t.alike(await versionsOn(dan), ['ada with nobody', 'bob with cyd'])
 })

@@ -278,6 +278,7 @@ export class FileView {
       const isNeeded =
         theirs && theirJournals.some((suffix) => this.#belongsTo(this.#tree.fileAt(home, suffix)!, theirs))
       this.#removeSuperseded(main, isNeeded ? theirs : undefined)
+      this.#removeWithoutLog(main)
       // If an equal file displaced it, their file would be dropped, although its journal makes it a different database.
       if (isNeeded) this.#tree.vacate(home)
       for (const suffix of theirJournals) this.#tree.vacate(beside(home, suffix))
@@ -311,6 +312,17 @@ export class FileView {
     if (!of?.isOwn) return
     for (const copy of this.#tree.copiesOf(of)) this.#tree.remove(copy)
     if (of.inode !== except && isUnchanged(of)) this.#tree.remove(of.inode)
+  }
+
+  /**
+   * Removes the conflict copies of another device's version whose write-ahead log this device has continued. They hold
+   * nothing that the clones lack, and are corrupt without that log if a checkpoint had begun.
+   */
+  #removeWithoutLog({ of }: Clone): void {
+    if (!of || of.isOwn || !this.clones.get('-wal')?.of?.isOwn) return
+    const { pairs } = this.#host.replica.tree.rows
+    for (const copy of this.#tree.copiesOf(of))
+      if (pairs.journalsOf(copy).every(({ nlink }) => nlink === 0)) this.#tree.remove(copy)
   }
 
   /** Moves programs to a clone of the shared memory, and removes any conflict copy of it. */
