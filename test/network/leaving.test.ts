@@ -155,7 +155,7 @@ test('a storage device that is still receiving the snapshot is waited for', asyn
   await write(a.drive, '/film', randomBytes(300_000))
   const store = await storing(t, await a.drive.key('storage'), [a.address])
   let hasSnapshot = false
-  for (const host of [store.drive.swarmHost, store.drive.swarmHost.cache!])
+  for (const host of [store.drive.swarmHost, store.drive.swarmHost.cache])
     Object.defineProperty(host, 'keepsEverything', { get: () => hasSnapshot })
   await until('the guest has spoken', () => a.drive.receipts.peers.length === 1)
   await a.drive.addDevice(a.swarm.peers()[0].device, 'storage', 'store')
