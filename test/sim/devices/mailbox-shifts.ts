@@ -110,10 +110,11 @@ export class MailboxShifts {
 
   /** Whether a device needs a chunk that none of them has. */
   #isWaitingInVain(): boolean {
-    const tables = this.#world.honest.map(({ s }) => s.chunks)
-    const isHeld = (id: Buffer) =>
-      tables.some((chunks) => (chunks.placeOf(chunks.findById(id))?.seg ?? ELSEWHERE) !== ELSEWHERE)
-    return tables.some((chunks) => chunks.lacking(1 << 20).some(({ id }) => !isHeld(id)))
+    return this.#world.honest.some(({ s }) => s.chunks.lacking(1 << 20).some(({ id }) => !this.#isHeld(id)))
+  }
+
+  #isHeld(id: Buffer): boolean {
+    return this.#world.honest.some(({ s }) => (s.chunks.placeOf(s.chunks.findById(id))?.seg ?? ELSEWHERE) !== ELSEWHERE)
   }
 
   /** Deletes the folders that a status has named, as the user does when their changes cannot be merged. */
@@ -142,7 +143,8 @@ export class MailboxShifts {
   #checkMailbox(): void {
     const world = this.#world
     const lacked = world.honest.flatMap(({ s }) => s.chunks.lacking(1 << 20).map(({ id }) => id.toString('hex')))
-    const destroyed = lacked.find((id) => this.#cleared.has(id))
+    // A device that was switched off when the pack was deleted may have the chunk.
+    const destroyed = lacked.find((id) => this.#cleared.has(id) && !this.#isHeld(Buffer.from(id, 'hex')))
     if (destroyed) world.violated(`the last copy of the chunk ${destroyed} was deleted from the mailbox`)
     // While content is missing, a damaged pack stays, because it may have that content.
     const left = this.#inTransit.filter((name) => lacked.length === 0 || !name.includes('pack'))
