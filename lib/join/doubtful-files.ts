@@ -45,7 +45,7 @@ export function* doubtfulFiles(
   const { old } = host
   const rows: Row[] = []
   const beneath = host.areRejected ? doubtfulBeneathAppends(old, isDoubtful) : new Map<number, number>()
-  for (const [parent, key, name, ino, last] of old.db.sql.prepare(NAMES).raw(true).iterate() as Iterable<Row>) {
+  for (const [parent, key, name, ino, last] of nameRows(old)) {
     const op = isDoubtful(last) ? last : beneath.get(ino)
     if (op !== undefined) rows.push([parent, key, name, ino, op])
   }
@@ -53,6 +53,11 @@ export function* doubtfulFiles(
     const was = old.tree.get(ino)!
     if (isOnlyHere(host, was)) yield { was, parent, name: old.tree.openName(key, name), op }
   }
+}
+
+/** Every name of the former tree, with the op that has written its file, or has named it if it has no content. */
+export function nameRows({ db }: FormerIndex): IteratorObject<Row> {
+  return Iterator.from(db.sql.prepare(NAMES).raw(true).iterate() as Iterable<Row>)
 }
 
 /** A resync reapplies only the lines that this device has appended to a file. Returns a doubtful op for each inode. */

@@ -57,7 +57,7 @@ function changedRepositories({ old: { tree }, changes }: DivergedFoldersHost): I
   return [...found.values()]
 }
 
-function* objectsIn(tree: Tree, repository: Inode): Generator<{ path: string; ino: number }> {
+export function* objectsIn(tree: Tree, repository: Inode): Generator<{ path: string; ino: number }> {
   const objects = inodeBelow(tree, repository, 'objects')
   for (const folder of objects?.isDir ? entriesOf(tree, objects.ino) : []) {
     for (const { name, ino } of tree.get(folder.ino)?.isDir ? entriesOf(tree, folder.ino) : []) {

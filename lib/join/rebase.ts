@@ -37,7 +37,7 @@ import { originalOf, type Original } from '../tree/writer/original.js'
 import { TreeWriter } from '../tree/writer/tree-writer.js'
 import { differingNames, keepDifferingFiles } from './differing-files.js'
 import { folderFor, keepDoubtfulFiles } from './doubtful-files.js'
-import { lateFolders } from './late-folders.js'
+import { lateWork } from './late-folders.js'
 import { earliestOffset, keepDoubtfulLines } from './doubtful-lines.js'
 import { FormerIndex } from './former-index.js'
 import { keepGitObjects } from './git-objects.js'
@@ -134,13 +134,13 @@ class Rebase {
     if (lost && (isComplete || !mayCompare(lost))) return this.#keepUnsharedFiles()
     const differing = this.#old.db.getMeta('repair_from') ? differingNames({ old: this.#old, replica: this.#m }, this.#keys) : []
     const keepsAll = this.#m.settings.get('late-files') === 'keep'
-    const late = lateFolders(this.#old)
-    for (const { top } of late.values()) this.#copyLateFolder(top)
+    const { folders: late, repositories, objects } = lateWork(this.#old, this.#m.settings.knowsGit)
+    for (const top of [...late.values().map((one) => one.top), ...repositories]) this.#copyLateFolder(top)
     if (keepsAll ? this.#old.hasRemovedLogs : this.#old.hasOverlookedLogs) keepDoubtfulFiles({
       old: this.#old, replica: this.#m, writer: this.#writer,
       areRejected: true, isCopied: (was) => this.#made.has(was.ino + LATE_COPY), copy: (was, parent, name, op) => this.#makeRejected(was, parent, name, op),
     }, keepsAll ? this.#old.isRejected : this.#old.isOverlooked)
-    undoRejected(this.#old)
+    undoRejected(this.#old, objects)
     this.#changes.gather()
     this.#common.dropReapplied()
     this.#common.dropPassedOn()
@@ -468,6 +468,8 @@ class Rebase {
   #make(was: Inode, parent: number, name: Buffer, key = was.ino, exceptions: Exceptions = {}): number | undefined {
     const made = this.#made.get(key)
     if (made?.isWhole) return made.ino
+    // A thief must not be able to plant a setuid program.
+    if (this.#old.isRejected(was.version)) exceptions = { ...exceptions, dropsPrivileges: true }
     const begun = made && this.#m.tree.get(made.ino)
     const touched = this.#changes.touched.get(was.ino)
     const copy = was.isFile ? new ReadableContent(this.#old, this.#m).of(was, touched?.isAppended ? touched.appended : []) : undefined

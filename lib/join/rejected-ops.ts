@@ -27,8 +27,11 @@ export function* undoableOps(old: FormerIndex): Generator<{ id: number; op: Op |
   }
 }
 
-/** Leaves a transaction open, which closing the index rolls back. The file stays as it was for another attempt. */
-export function undoRejected(old: FormerIndex): void {
+/**
+ * The ops on the files in `kept` stay. Leaves a transaction open, which closing the index rolls back, so the file stays as it
+ * was for another attempt.
+ */
+export function undoRejected(old: FormerIndex, kept: ReadonlySet<number>): void {
   const { tree, isRejected, hasRemovedLogs } = old
   if (!hasRemovedLogs) return
   const changed = new Set<string>()
@@ -36,7 +39,8 @@ export function undoRejected(old: FormerIndex): void {
   old.db.sql.exec('BEGIN')
   for (const { id, op, record } of undoableOps(old)) {
     // A member's repack of a rejected write is no reason to keep that write.
-    const isUnwanted = isRejected(id) || op?.type === 'repack'
+    const isKept = op !== undefined && 'ino' in op && kept.has(op.ino)
+    const isUnwanted = (isRejected(id) && !isKept) || op?.type === 'repack'
     if (isUnwanted && !isBuiltOn(record, changed)) undo(tree.rows, record)
     else if (!isUnwanted && op?.type === 'setattr' && record.every((image) => image.t === 'inode'))
       for (const { ino } of record) attributes.set(ino, { ...setBy(op, tree.get(ino)), ...attributes.get(ino) })

@@ -214,6 +214,42 @@ for (const start of ['shared', 'made by the thief', 'with work that the thief de
   })
 }
 
+for (const side of ['owner', 'thief']) {
+  test(`work on top of late changes keeps its basis, on the ${side}'s side`, async (t) => {
+    const { devices, meet, wait } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
+    const [ada, bob, cyd] = devices
+    const timed = (call: Promise<unknown>) => Promise.all([call, wait(2000)])
+    const write = (d: SimDevice, path: string) => timed(new Process(d, 1).writeFile(path, 'create', path, true))
+    const object = (digit: string) => `w/.git/objects/aa/${digit.repeat(38)}`
+    for (const path of ['w', 'w/app', 'w/.git', 'w/.git/refs', 'w/.git/objects', 'w/.git/objects/aa'])
+      await timed(new Process(ada, 1).mkdir(path))
+    for (const path of ['w/app/.dfs-whole', 'w/.git/HEAD']) await write(ada, path)
+    await meet()
+    remove(ada, bob)
+    if (side === 'thief') remove(bob, ada)
+    for (const path of ['w/app/late', object('1')]) await write(bob, path)
+    const inoOn = (d: SimDevice, path: string) => path.split('/').reduce((dir, name) => d.lookup(dir, name), ROOT_INO)
+    bob.submit({ type: 'setattr', ino: inoOn(bob, object('1')), mode: 0o4755, ctime: bob.clock.now() })
+    await meet(bob, cyd)
+    if (side === 'thief') await wait(FINAL_MS)
+    for (const path of ['w/app/work', object('2')]) await write(cyd, path)
+    ada.world.removed(bob)
+    await meet(ada, cyd)
+    if (side === 'thief') cyd.live!.membership.follow(encodeZ32(ada.publicKey))
+    await wait(FINAL_MS)
+
+    const process = new Process(ada, 1)
+    const top = 'recovered (conflict, cyd, 2024-01-01)'
+    const all = ['w/.git/HEAD', object('1'), object('2'), 'w/app/.dfs-whole', 'w/app/late', 'w/app/work']
+    t.alike(
+      await process.filesBelow(top),
+      all.map((path) => `${top}/${path}`),
+    )
+    t.alike(await process.filesBelow('w'), all.slice(0, 4), 'the repository has the objects that a commit may need')
+    t.is(ada.s.replica.tree.get(inoOn(ada, object('1')))?.mode, 0o100755)
+  })
+}
+
 test('a change of attributes does not pair a late checkpoint with the earlier log', async (t) => {
   const { devices, meet, wait, writeAlone } = await devicesWithDatabase(t, ['ada', 'bob', 'cyd'])
   const [ada, bob, cyd] = devices

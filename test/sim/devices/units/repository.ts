@@ -69,16 +69,24 @@ export class Repository implements Unit {
     }
   }
 
-  async check({ process, files, damaged, owed }: Outcome): Promise<string[]> {
+  async check({ process, files: all, damaged, owed }: Outcome): Promise<string[]> {
     const git = new Git(process, this.#at(''))
+    const recovered = all.filter((path) => !path.startsWith(this.folder))
+    const files = all.filter((path) => !recovered.includes(path))
     const isDamaged = (path: string): boolean => damaged.includes(this.#at(path))
     // A damaged ref may have led to any commit, and a damaged reflog keeps dfs from giving a commit its branch.
-    if (damaged.some((path) => !/\/(objects\/|index)|\.lock$/.test(path))) return []
+    if (damaged.some((path) => path.startsWith(this.folder) && !/\/(objects\/|index)|\.lock$/.test(path))) return []
     const tips = await git.refs(files)
     const reached = new Set<string>()
     for (const [ref, tip] of tips) {
       if (ref.includes('-conflict-')) process.device.world.count('conflict branch')
       for (let id = tip; this.#commits.has(id); id = this.#commits.get(id)!.parent) reached.add(id)
+    }
+    // After work on top of a removed device's late commits, a resync copies the whole repository.
+    for (const head of recovered.filter((path) => path.endsWith('/.git/HEAD'))) {
+      const dir = head.slice(0, -'HEAD'.length)
+      for (const tip of (await new Git(process, dir).refs(recovered.filter((path) => path.startsWith(dir)))).values())
+        for (let id = tip; this.#commits.has(id); id = this.#commits.get(id)!.parent) reached.add(id)
     }
     // With `locks local`, another device's lock file can take the name of ours, and git then renames that one instead.
     for (const path of files.filter((one) => / \(conflict, [^/]*\.lock$/.test(one) && !damaged.includes(one))) {

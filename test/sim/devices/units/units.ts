@@ -186,8 +186,8 @@ export class Units {
     const faults: string[] = []
     for (const [kind, unit] of this.#units) {
       const all = await process.filesBelow(unit.folder)
-      // Work on top of a removed device's late changes is saved there. The files of the other kinds are incomplete.
-      for (const { name } of kind === 'whole' ? recoveredOn(device) : [])
+      // Work on top of a removed device's late changes is saved there. Databases are incomplete there.
+      for (const { name } of kind === 'whole' || kind === 'git' ? recoveredOn(device) : [])
         if (await process.exists(`${name}/${unit.folder}`))
           all.push(...(await process.filesBelow(`${name}/${unit.folder}`)))
       const damaged = all.filter((path) => isDamaged(device, path))
