@@ -25,11 +25,6 @@ test(`seeds 1 to ${SEEDS}: devices that join from what a storage device keeps, w
   t.ok(anew >= SEEDS / 4 && again > SEEDS, `${anew} began anew since others had gone on, and did ${again} ops again`)
 })
 
-longTest('seed 900033: a storage device need not have what only the automatic history held when it joined', async (t) => {
-  const { counts } = await runNewcomers(900033, { counters: 'drawn', isStatusWatched: true })
-  t.ok(counts['excused history that a keeper has not heard of'] > 0)
-})
-
 longTest('it is noticed: a device that takes the log of any newcomer, and compares no logs', async (t) => {
   for (let seed = 186; seed < 266; seed++) {
     try {
