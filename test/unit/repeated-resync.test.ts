@@ -119,6 +119,21 @@ test('a missing entry begins a resync only if a writer is past it, and so could 
   }
 })
 
+test('any writer serves a resync whose missing entry has since been cut off', (t) => {
+  const gaps = [{ log: { incarnation: Buffer.alloc(16, 3), device: Buffer.alloc(32, 3) }, seq: 7 }]
+  let isPast = true
+  const { watch, drive } = watching({ stuck: () => gaps, holds: () => isPast })
+  watch.tick()
+  drive.timers.nowMs = () => 60_000
+  watch.tick()
+  isPast = false
+  watch.tick()
+  t.is(watch.state, 'waiting', 'the entry is still needed')
+  gaps.pop()
+  watch.tick()
+  t.is(watch.state, 'receiving')
+})
+
 test('a device that gave way to a peer resyncs from it although their logs can no longer be compared', (t) => {
   const { watch, own, peer, peers, connected, drive } = watching()
   watch.parted(peer, { incarnation: own, device: drive.device.publicKey })

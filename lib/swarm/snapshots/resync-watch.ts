@@ -249,6 +249,9 @@ export class AnewWatch {
     // The peer that ended this device's log may have lost that change in a resync or a restore.
     const by = this.#reason?.kind === 'ended' ? this.#reason.by : undefined
     if (by !== undefined && this.isWriter(by) && !this.isServed) this.#reason = { kind: 'other' }
+    // The log with the gap may have been cut off since. No device is past the gap then, and none would ever serve.
+    const gap = this.#reason?.kind === 'lacking' ? logKey(this.#reason.log) : undefined
+    if (gap && this.hasWriter && !this.isServed && !this.#p.stuck().some(({ log }) => logKey(log) === gap)) this.#reason = { kind: 'other' }
     const need = this.#reason?.kind === 'forked' && !this.#apartFrom() ? this.#need() : undefined
     const reason = need && this.#reasonFor(need)
     if (reason && reason.kind !== 'other') this.#reason = reason
