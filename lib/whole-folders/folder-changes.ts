@@ -137,7 +137,7 @@ export class ArrivingChanges {
     const dir = tree.get(here(op.parent))
     if (!dir?.nlink || this.#minor.roleAt(dir.ino, op.name)) return false
     const there = tree.get(tree.lookup(dir, op.name))
-    return !there || this.#minor.isLockFile(there)
+    return !there || (this.#minor.isLockFile(there) && (there.size === 0 || this.isOpen(there.ino)))
   }
 
   /** The removed folders that an op may bring back. */
