@@ -221,8 +221,12 @@ export class MailboxShifts {
   }
 
   async #unmount(d: SimDevice, limitMs: number): Promise<void> {
-    const { mailboxJobs, leaving } = d.s.drive!
-    await this.#finish(mailboxJobs.handOver(leaving.run(), { limitMs }))
+    const drive = d.s.drive!
+    const handingOver = drive.mailboxJobs.handOver(drive.leaving.run(), { limitMs })
+    // A restored store may reopen as another device meanwhile. The simulator then stops the timers of the former drive.
+    const isReopened = () => d.live?.drive !== drive
+    await this.#await(handingOver, isReopened)
+    if (!isReopened()) await handingOver
     await this.#switchOff(d)
   }
 
@@ -346,11 +350,15 @@ export class MailboxShifts {
   }
 
   async #finish<T>(work: Promise<T>): Promise<T> {
+    await this.#await(work)
+    return work
+  }
+
+  async #await(work: Promise<unknown>, isAbandoned = () => false): Promise<void> {
     let isDone = false
     void work.catch(() => {}).then(() => (isDone = true))
-    if (!(await this.#world.run(this.#world.net.nowMs + 10 * SHIFT_MS, () => isDone)))
+    if (!(await this.#world.run(this.#world.net.nowMs + 10 * SHIFT_MS, () => isDone || isAbandoned())))
       this.#world.violated('a call hangs')
-    return work
   }
 
   async #pass(ms: number): Promise<void> {
