@@ -63,7 +63,7 @@ export const LONG = new Set([
   ...within('network', 'former-bytes history internet many npm-install pause placement running-copy staying'),
   'order/programs',
   ...within('crash', 'kill quota repack'),
-  ...within('sim', 'kills lock-files'),
+  ...within('sim', 'kills lock-files placed'),
 ])
 
 /** The system tests of the core, chosen by risk to data, plus a short test of each outside program and protocol. */
