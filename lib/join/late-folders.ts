@@ -4,7 +4,7 @@
  * It then reapplies nothing in a whole folder, and keeps the objects of a repository, which later commits may need.
  */
 import { commonDirOf, GitFolders } from '../git/directories.js'
-import type { Inode } from '../tree/inode.js'
+import { ROOT_INO, type Inode } from '../tree/inode.js'
 import { WholeFolders } from '../tree/whole-folders.js'
 import { namesBelow, type LateFolder } from './diverged-folders.js'
 import { nameRows } from './doubtful-files.js'
@@ -37,7 +37,8 @@ export function lateWork(old: FormerIndex, knowsGit: boolean): LateWork {
       work.folders.set(ino, { top, contents, hasEarlierWork })
       continue
     }
-    work.repositories.push(top)
+    // The copy would lie inside a repository that is the whole drive.
+    if (ino !== ROOT_INO) work.repositories.push(top)
     for (const object of objectsIn(tree, top))
       if (!old.now(object.ino) && old.isRejected(tree.get(object.ino)!.version)) work.objects.add(object.ino)
   }
