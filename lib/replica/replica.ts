@@ -478,7 +478,15 @@ export class Replica {
   }
 
   /** A device was met, or an entry of it has come. */
-  heard(device: Buffer): void { this.liveness.hear(device) }
+  heard(device: Buffer): void {
+    // A short session, such as one sync with a mailbox, ends before the next regular look.
+    if (!this.liveness.hear(device) || this.journal.stopped) return
+    try {
+      if (this.liveness.look()) this.journal.touched('incidental')
+    } catch (e) {
+      this.journal.stop(e as Error)
+    }
+  }
 
   /** The number of a chunk that an op names: known, or added. */
   chunkNumber(ref: ChunkRef): number {

@@ -22,6 +22,20 @@ longTest('a restored device may delete a pack whose chunks it has itself', async
   t.ok(counts['only the sender has the chunk'] > 0)
 })
 
+test('a device that was heard of in a short session does not count as silent in the next one', async (t) => {
+  const world = worldOf(1, PLAIN, { isWhole: true })
+  t.teardown(() => world.close())
+  const ada = world.add('ada')
+  ada.create()
+  const [other, heardMs] = [Buffer.alloc(32, 7), ada.clock.nowMs()]
+  ada.s.replica.heard(other)
+  ada.s.replica.journal.commit()
+  await Promise.all([ada.s.replica.journal.settle(), world.run(world.net.nowMs + 500)])
+  ada.crash(1)
+  ada.boot()
+  t.is(ada.s.replica.liveness.heardMs(other), Math.floor(heardMs))
+})
+
 test('an idle device makes at most 300 requests a day', async (t) => {
   const world = worldOf(1, PLAIN, { isWhole: true })
   t.teardown(() => world.close())

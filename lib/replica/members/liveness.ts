@@ -35,9 +35,12 @@ export class Liveness {
     this.#last = { wallMs: clock.nowMs(), steadyMs: timers.nowMs() }
   }
 
-  hear(device: Buffer): void {
+  /** Returns whether the stored time is out of date, so that `look` would note it. */
+  hear(device: Buffer): boolean {
     const key = device.toString('latin1')
-    this.#heard.set(key, { atMs: this.#clock.nowMs(), notedMs: this.#heard.get(key)?.notedMs ?? -Infinity })
+    const heard = { atMs: this.#clock.nowMs(), notedMs: this.#heard.get(key)?.notedMs ?? -Infinity }
+    this.#heard.set(key, heard)
+    return Math.abs(heard.atMs - heard.notedMs) >= NOTE_MS
   }
 
   /** Since when a device is silent; one that was never heard of, from now on. */
